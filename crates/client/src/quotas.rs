@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-use ottla_config::parse_size;
+use ottla_config::{parse_integer, parse_size};
 use serde::Serialize;
 
 use crate::cluster::{ClusterClient, check_code};
@@ -124,7 +124,8 @@ pub fn assignment(text: &str) -> Result<(String, f64), Failure> {
     let number = match value.parse::<f64>() {
         Err(_) if name.ends_with("byte_rate") => parse_size(value).ok().map(|size| size.0 as f64),
         Err(_) if name.ends_with("percentage") => value.trim_end_matches('%').parse().ok(),
-        number => number.ok(),
+        Err(_) => parse_integer(value).map(|number| number as f64),
+        Ok(number) => Some(number),
     };
     match number.filter(|number| number.is_finite() && *number > 0.0) {
         Some(number) => Ok((name, number)),

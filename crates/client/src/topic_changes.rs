@@ -12,7 +12,8 @@ use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     IncrementalAlterConfigsRequest,
 };
-use ottla_config::{parse_duration, parse_size};
+use ottla_config::{list_items, parse_duration, parse_integer, parse_size, parse_switch};
+use ottla_control_api::topic_configs::{self, ConfigType};
 
 use crate::cluster::{ClusterClient, check_code};
 use crate::failure::Failure;
@@ -141,8 +142,20 @@ pub async fn delete_topic(client: &mut ClusterClient, name: &str) -> Result<(), 
     results.try_for_each(|one| check_change(name, one.error_code, one.error_message.as_deref()))
 }
 
-/// A duration or a size as the number that brokers take. Any other value stays, and the broker validates it.
+/// A value in any spelling of the settings, as brokers take it. Any other value stays, and the broker validates it.
 pub fn without_unit(name: &str, value: &str) -> String {
+    let known = topic_configs::find(name).filter(|config| config.check(value).is_err());
+    let respelt = match known.map(|config| config.value_type) {
+        Some(ConfigType::Integer { .. }) => {
+            parse_integer(value.trim()).map(|number| number.to_string())
+        }
+        Some(ConfigType::Boolean) => parse_switch(value.trim()).map(|is_on| is_on.to_string()),
+        Some(ConfigType::ListOf([_, ..])) => Some(list_items(value).join(",")),
+        _ => None,
+    };
+    if let Some(respelt) = respelt {
+        return respelt;
+    }
     let number = match name.rsplit_once('.') {
         _ if value.trim().parse::<f64>().is_ok() => None,
         Some((_, "ms")) => match parse_duration(value) {

@@ -55,6 +55,8 @@ pub use error::{ConfigError, ConfigErrors};
 pub use layers::{EffectiveSetting, LoadedConfig, Origin, Sources};
 pub use listeners::{ListenerAddresses, ListenerMap};
 pub use notation::address::{is_secure_scheme, parse_address};
+pub use notation::list::items as list_items;
+pub use notation::number::parse_integer;
 pub use notation::units::{ByteSize, parse_duration, parse_size, show_duration};
 pub use reference::reference_markdown;
 pub use settings::{
@@ -66,5 +68,5 @@ pub use settings::{
 pub use source::meaning::read_secret;
 pub use text_file::read_text;
 pub use topology::{ControllerList, ListedController, NODE_ID_AUTO, Role, Roles};
-pub use value::Secret;
+pub use value::{Secret, parse_switch};
 pub use yaml_bounds::check_yaml_bounds;

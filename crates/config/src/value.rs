@@ -122,17 +122,22 @@ impl SettingValue for PathBuf {
     }
 }
 
+/// Reads `true` or `false` in any usual spelling, such as `yes` or `off`.
+pub fn parse_switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "t" | "yes" | "y" | "on" | "enabled" | "1" => Some(true),
+        "false" | "f" | "no" | "n" | "off" | "disabled" | "0" => Some(false),
+        _ => None,
+    }
+}
+
 impl SettingValue for bool {
     const KIND: &'static str = "true or false";
     const PLACEHOLDER: &'static str = "true|false";
     const EXPECTED: &'static str = "true or false";
 
     fn parse(raw: &RawValue) -> Option<Self> {
-        match raw.text().to_ascii_lowercase().as_str() {
-            "true" | "t" | "yes" | "y" | "on" | "enabled" | "1" => Some(true),
-            "false" | "f" | "no" | "n" | "off" | "disabled" | "0" => Some(false),
-            _ => None,
-        }
+        parse_switch(&raw.text())
     }
 
     fn show(&self) -> RawValue {

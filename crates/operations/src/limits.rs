@@ -14,3 +14,12 @@ pub const DIRECTORY_WITHIN: Duration = Duration::from_secs(5);
 
 /// The pause between two looks at such a directory.
 pub const DIRECTORY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The longest file of `ottla apply`: a hundred thousand topics with some configs each.
+pub const APPLY_FILE_BYTES_MAX: u64 = 32 << 20;
+
+/// The files and folders below a directory of `ottla apply`: one file for each of as many topics, and as many others.
+pub const APPLY_ENTRIES_MAX: usize = 200_000;
+
+/// The bytes of all its files. Their content stays in memory.
+pub const APPLY_BYTES_MAX: u64 = 8 * APPLY_FILE_BYTES_MAX;

@@ -7,28 +7,19 @@ use ottla_client::acls::principal;
 use ottla_client::credentials::secrets::read_secret_file;
 use ottla_client::quotas::{EntityParts, assignment, entity_parts, entity_text};
 use ottla_client::topic_changes::without_unit;
-use ottla_config::check_yaml_bounds;
 use ottla_control_api::topic_configs;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType, ScramMechanism,
 };
 use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 use serde::{Deserialize, Serialize};
-use serde_yaml_ng::{Deserializer, Value};
 
+use super::document::{ApplyDocument, documents, whole_number};
 use super::schemas::{DeclaredSchemas, SchemaEntry};
+use super::strimzi::{StrimziResources, resources_in, title};
 
-/// The keys whose values name something.
-const NAMES: [&str; 8] = [
-    "name",
-    "principal",
-    "resourceName",
-    "user",
-    "clientId",
-    "passwordFile",
-    "subject",
-    "schemaFile",
-];
+const NOTHING_DECLARED: &str = "expected a list of topics, users, acls, quotas or schemas, or a \
+                                KafkaTopic or KafkaUser; see `ottla export`";
 
 /// One document. A kind without a list is not managed by it.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -51,8 +42,10 @@ pub struct Manifest {
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct DeclaredTopic {
     pub name: String,
+    #[serde(default, deserialize_with = "whole_number")]
     pub partitions: Option<i32>,
     /// Applies when the topic is created.
+    #[serde(default, deserialize_with = "whole_number")]
     pub replication_factor: Option<i16>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, String>,
@@ -67,6 +60,7 @@ pub struct UserEntry {
     pub password_file: Option<PathBuf>,
     #[serde(default)]
     pub mechanisms: Vec<String>,
+    #[serde(default, deserialize_with = "whole_number")]
     pub iterations: Option<u32>,
 }
 
@@ -102,6 +96,8 @@ pub struct QuotaEntry {
 /// A declared user. It has no `Debug`, because of its password.
 pub struct DeclaredUser {
     pub password: Option<String>,
+    /// The Secret with the password of a KafkaUser.
+    pub secret: Option<String>,
     /// Empty: both, or those that the user has.
     pub mechanisms: Vec<ScramMechanism>,
     pub iterations: Option<u32>,
@@ -115,6 +111,9 @@ pub struct Declared {
     pub(super) acls: Option<BTreeSet<AclBinding>>,
     pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
     pub(super) schemas: Option<DeclaredSchemas>,
+    /// The files that `schemas` names.
+    pub(super) schema_files: Vec<PathBuf>,
+    pub(super) strimzi: StrimziResources,
 }
 
 impl Declared {
@@ -124,33 +123,66 @@ impl Declared {
     }
 
     /// Adds the documents of a file. Password and schema files are relative to its `directory`.
-    pub fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
+    pub(super) fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
         let mut is_empty = true;
-        for Manifest { topics, users, acls, quotas, schemas } in documents(text)? {
-            is_empty &= topics.is_none() && users.is_none() && acls.is_none() && quotas.is_none();
-            is_empty &= schemas.is_none();
-            add_all("schemas", schemas, &mut self.schemas, |all, entry| all.add(entry, directory))?;
-            add_all("topics", topics, &mut self.topics, |all, entry| {
-                insert_once(all, entry.name.clone(), stored_topic(entry), Clone::clone)
-            })?;
-            add_all("users", users, &mut self.users, |all, entry| {
-                insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
-            })?;
-            add_all("acls", acls, &mut self.acls, |all, entry| {
-                entry.bindings().map(|acls| all.extend(acls))
-            })?;
-            add_all("quotas", quotas, &mut self.quotas, |all, entry| {
-                insert_once(all, entry.entity()?, entry.values()?, entity_text)
-            })?;
-        }
-        check_collisions(self.topics.iter().flat_map(BTreeMap::keys))?;
-        match is_empty {
-            true => {
-                Err("expected a list of topics, users, acls, quotas or schemas; see `ottla export`"
-                    .into())
+        for document in documents(text)? {
+            match document {
+                ApplyDocument::Own(manifest) => {
+                    is_empty &= manifest.is_empty();
+                    self.add(manifest, directory)?;
+                }
+                ApplyDocument::Resource(document) => {
+                    is_empty = false;
+                    for resource in resources_in(&document) {
+                        let manifest = self.strimzi.add(resource);
+                        let added = manifest.and_then(|manifest| self.add(manifest, directory));
+                        added.map_err(|reason| format!("{}: {reason}", title(resource)))?;
+                    }
+                }
             }
-            false => Ok(()),
         }
+        if is_empty { Err(NOTHING_DECLARED.to_owned()) } else { Ok(()) }
+    }
+
+    fn add(&mut self, manifest: Manifest, directory: &Path) -> Result<(), String> {
+        let Manifest { topics, users, acls, quotas, schemas } = manifest;
+        let schema_files = schemas.iter().flatten().filter_map(|entry| entry.schema_file.as_ref());
+        self.schema_files.extend(schema_files.map(|file| directory.join(file)));
+        add_all("schemas", schemas, &mut self.schemas, |all, entry| all.add(entry, directory))?;
+        add_all("topics", topics, &mut self.topics, |all, entry| {
+            insert_once(all, entry.name.clone(), stored_topic(entry), Clone::clone)
+        })?;
+        add_all("users", users, &mut self.users, |all, entry| {
+            insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
+        })?;
+        add_all("acls", acls, &mut self.acls, |all, entry| {
+            entry.bindings().map(|acls| all.extend(acls))
+        })?;
+        add_all("quotas", quotas, &mut self.quotas, |all, entry| {
+            insert_once(all, entry.entity()?, entry.values()?, entity_text)
+        })
+    }
+
+    /// Checks the files against each other, and gives each KafkaUser its password. It follows the last file.
+    pub(super) fn complete(&mut self) -> Result<(), String> {
+        check_collisions(self.topics.iter().flat_map(BTreeMap::keys))?;
+        for (name, user) in self.users.iter_mut().flatten() {
+            if let Some(secret) = self.strimzi.secret_of(name) {
+                user.secret = Some(secret.to_owned());
+                user.password = self.strimzi.password_of(name)?;
+            }
+        }
+        let Self { topics, users, acls, quotas, schemas, .. } = self;
+        match (topics, users, acls, quotas, schemas) {
+            (None, None, None, None, None) => Err(NOTHING_DECLARED.to_owned()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Manifest {
+    fn is_empty(&self) -> bool {
+        matches!(self, Self { topics: None, users: None, acls: None, quotas: None, schemas: None })
     }
 }
 
@@ -165,53 +197,6 @@ fn check_collisions<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), S
         }
     }
     Ok(())
-}
-
-/// Each document is read twice. Only the untyped form shows repeated keys and nulls, and merges `<<`. Only the typed
-/// one keeps lines for errors, and the spelling of a name such as `1.10`.
-fn documents(text: &str) -> Result<Vec<Manifest>, String> {
-    check_yaml_bounds(text)?;
-    let mut manifests = Vec::new();
-    for (untyped, typed) in Deserializer::from_str(text).zip(Deserializer::from_str(text)) {
-        let value = Value::deserialize(untyped).map_err(|error| error.to_string())?;
-        if value.is_null() {
-            continue;
-        }
-        // A null is what an empty variable leaves in a template, and must not mean a default.
-        if let Some(place) = find(&value, "", &|_, value| value.is_null()) {
-            let place = place.trim_start_matches('.');
-            return Err(format!("{place} has no value: give it one, or remove it"));
-        }
-        let mut merged = value.clone();
-        merged.apply_merge().map_err(|error| error.to_string())?;
-        let is_respelled = |key: &str, value: &Value| NAMES.contains(&key) && !value.is_string();
-        if let Some(place) = find(&merged, "", &is_respelled).filter(|_| merged != value) {
-            let place = place.trim_start_matches('.');
-            return Err(format!("{place} must be quoted in a document with a merge key (<<)"));
-        }
-        let manifest = match merged == value {
-            true => Manifest::deserialize(typed),
-            false => serde_yaml_ng::to_string(&merged).and_then(|it| serde_yaml_ng::from_str(&it)),
-        };
-        manifests.push(manifest.map_err(|error| error.to_string())?);
-    }
-    Ok(manifests)
-}
-
-/// The path from a value to the first one whose key and value are wanted, such as `.topics[0].name`.
-fn find(value: &Value, key: &str, is_wanted: &impl Fn(&str, &Value) -> bool) -> Option<String> {
-    match value {
-        _ if is_wanted(key, value) => Some(String::new()),
-        Value::Sequence(items) => items
-            .iter()
-            .enumerate()
-            .find_map(|(at, item)| find(item, "", is_wanted).map(|below| format!("[{at}]{below}"))),
-        Value::Mapping(entries) => entries.iter().find_map(|(key, value)| {
-            let key = key.as_str().unwrap_or("?");
-            find(value, key, is_wanted).map(|below| format!(".{key}{below}"))
-        }),
-        _ => None,
-    }
 }
 
 /// Adds the entries of a kind, and names the place of an error.
@@ -283,7 +268,7 @@ impl UserEntry {
             self.password_file.as_ref().map(|file| Path::new(".").join(directory).join(file));
         let password = path.map(|path| read_secret_file(&path)).transpose();
         let password = password.map_err(|failure| failure.to_string())?;
-        Ok(DeclaredUser { password, mechanisms, iterations: self.iterations })
+        Ok(DeclaredUser { password, secret: None, mechanisms, iterations: self.iterations })
     }
 }
 

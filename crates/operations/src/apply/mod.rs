@@ -1,10 +1,13 @@
 //! Topics, users, ACLs, quotas and schemas as a file: its export, and the plan that brings a cluster to it.
 
+mod document;
+mod files;
 mod manifest;
 mod migration;
 mod plan;
 mod present;
 mod schemas;
+mod strimzi;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +26,7 @@ use schemas::SchemaPlan;
 
 use crate::rule_flaws::warn_of_doubts;
 
+pub use files::read_declared;
 pub use manifest::{Declared, Manifest};
 pub use migration::MigrationPhase;
 pub use plan::PlanLine;
@@ -70,7 +74,10 @@ pub async fn checked_plan(
     if let Some((registry, schemas)) = registry.zip(declared.schemas.as_ref()) {
         plan.add_schemas(Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?);
     }
-    let ApplyPlan { steps, mut errors, .. } = plan;
+    let ApplyPlan { steps, mut errors, notes, .. } = plan;
+    for note in notes {
+        client.note(&printable(&format!("note: {note}")));
+    }
     errors.extend(lockout(client, &steps));
     for step in &steps {
         match step.run(client, true).await {

@@ -72,6 +72,8 @@ pub struct PlanLine {
 pub struct ApplyPlan {
     pub steps: Vec<PlanStep>,
     pub errors: Vec<String>,
+    /// The parts of the files that have no effect.
+    pub notes: Vec<String>,
     deletions: Vec<PlanStep>,
     prunes: bool,
 }
@@ -85,6 +87,10 @@ impl ApplyPlan {
         prunes: bool,
     ) -> Self {
         let mut plan = Self { prunes, ..Self::default() };
+        let skipped = joined(declared.strimzi.skipped.iter().cloned());
+        plan.notes.extend(
+            (!skipped.is_empty()).then(|| format!("these resources are skipped: {skipped}")),
+        );
         declared.users.iter().for_each(|users| plan.add_users(users, present, changed_passwords));
         declared.quotas.iter().for_each(|quotas| plan.add_quotas(quotas, &present.quotas));
         declared.topics.iter().for_each(|topics| plan.add_topics(topics, &present.topics));
@@ -120,8 +126,15 @@ impl ApplyPlan {
         for (name, user) in users {
             let old = by_name.get(name).map(|one| one.credentials.clone()).unwrap_or_default();
             let Some(password) = user.password.clone() else {
-                if old.is_empty() {
-                    self.errors.push(format!("user {name} does not exist; give it a passwordFile"));
+                match &user.secret {
+                    _ if !old.is_empty() => {}
+                    Some(secret) => self.notes.push(format!(
+                        "user {name} is not created, because no file has the Secret {secret} with \
+                         its password; add that, or run `ottla user create`"
+                    )),
+                    None => self
+                        .errors
+                        .push(format!("user {name} does not exist; give it a passwordFile")),
                 }
                 continue;
             };

@@ -21,7 +21,8 @@ quotas:
 
 fn declared(text: &str) -> Result<Declared, String> {
     let mut declared = Declared::default();
-    declared.add_text(text, Path::new("/")).map(|()| declared)
+    declared.add_text(text, Path::new("/"))?;
+    declared.complete().map(|()| declared)
 }
 
 fn present() -> Present {
@@ -101,10 +102,14 @@ fn a_bad_file_is_refused_with_its_place() {
     for (text, error) in [
         ("", "expected a list of topics"),
         ("# nothing\n{}", "expected a list of topics"),
-        (
-            "topics: [{name: 1.10}, &a {name: a}, {<<: *a, name: b}]",
-            "topics[0].name must be quoted",
-        ),
+        ("x-a: &a {partitions: 1.5}\ntopics: [{<<: *a, name: b}]", "topics[0].partitions: invalid"),
+        ("topics: [{name: a, partitions: 1e10}]", "out of range"),
+        ("topics: [{name: a, <<: 1}]", "needs a map"),
+        ("{apiVersion: v1, kind: Namespace}", "expected a list of topics"),
+        (&strimzi("Kafkatopic", "a", "{}"), "Kafkatopic a: unknown kind"),
+        (&strimzi("KafkaTopic", "a", "{partition: 1}"), "KafkaTopic a: spec: unknown field"),
+        (&strimzi("KafkaTopic", "a", "{partitions: }"), "spec.partitions has no value"),
+        (&strimzi("KafkaUser", "a", "{authentication: {type: oauth}}"), "must be scram-sha-512"),
         (&"[".repeat(200), "brackets are open at line 1"),
         ("topics:\n", "topics has no value"),
         ("topics:\n- name: a\n  partition: 3", "unknown field `partition`"),
@@ -122,5 +127,72 @@ fn a_bad_file_is_refused_with_its_place() {
     ] {
         let found = declared(text).err().unwrap_or_default();
         assert!(found.contains(error), "{text}: {found}");
+    }
+}
+
+#[test]
+fn every_spelling_of_the_settings_has_its_meaning() {
+    let expected = ["create topic 1.20 12 partitions, cleanup.policy=compact,delete, \
+                     preallocate=true, retention.ms=604800000"];
+    for (partitions, policy, switch, retention) in [
+        ("12", "'compact,delete'", "true", "7d"),
+        ("'12'", "[compact, delete]", "yes", "604_800_000"),
+        ("1.2e1", "compact delete", "On", "6.048e+08"),
+        ("0xc", "'[compact delete]'", "1", "'604800000.0'"),
+    ] {
+        let keys = format!(
+            "partitions: {partitions}, configs: {{cleanup.policy: {policy}, preallocate: {switch}, \
+             retention.ms: {retention}}}"
+        );
+        assert_eq!(plan(&format!("topics: [{{name: 1.20, {keys}}}]"), false), expected);
+        let merged = format!(
+            "x-a: &a {{{keys}}}\nx-b: &b {{<<: *a}}\nx-c:\ntopics: [{{<<: [*b], name: 1.20, x-team: a}}]"
+        );
+        assert_eq!(plan(&merged, false), expected);
+    }
+    let acls = "acls: [{principal: alice, resourceType: topic, resourceName: orders, \
+                operations: 'read, write'}]";
+    assert_eq!(plan(acls, false), [""; 0]);
+}
+
+fn strimzi(kind: &str, name: &str, spec: &str) -> String {
+    format!(
+        "{{apiVersion: kafka.strimzi.io/v1beta2, kind: {kind}, spec: {spec}, status: {{a: 1}}, \
+         metadata: {{name: {name}, creationTimestamp: null}}}}"
+    )
+}
+
+#[test]
+fn resources_of_strimzi_declare_topics_users_acls_and_quotas() {
+    let scram = "{authentication: {type: scram-sha-512}}";
+    let resources = [
+        strimzi("KafkaTopic", "a", "{topicName: A_1, partitions: 2, config: {retention.ms: 1000}}"),
+        strimzi("KafkaTopic", "b", "{topicName: __consumer_offsets}"),
+        strimzi("Kafka", "c", "{}"),
+        strimzi("KafkaUser", "bob", scram),
+        strimzi("KafkaUser", "eve", scram),
+        strimzi(
+            "KafkaUser",
+            "tom",
+            "{authentication: {type: tls}, quotas: {producerByteRate: 1024}, authorization: {type: \
+             simple, acls: [{resource: {type: transactionalId, name: t, patternType: prefix}, \
+             operation: Write, type: deny}]}}",
+        ),
+        "{apiVersion: v1, kind: Secret, metadata: {name: bob}, data: {password: aHVzaA==}}".into(),
+    ];
+    let list = format!("{{apiVersion: v1, kind: List, items: [{}]}}", resources.join(","));
+    for text in [resources.join("\n---\n"), list] {
+        let expected = [
+            "create user bob password for SCRAM-SHA-256, SCRAM-SHA-512",
+            "create quota user=CN=tom producer_byte_rate=1024",
+            "create topic A_1 2 partitions, retention.ms=1000",
+            "create acl User:CN=tom DENY WRITE on TRANSACTIONAL_ID PREFIXED t from *",
+        ];
+        assert_eq!(plan(&text, false), expected);
+        let declared = declared(&text).unwrap();
+        let notes = ApplyPlan::new(&declared, &present(), &BTreeSet::new(), false).notes;
+        assert!(notes[0].ends_with("Kafka, the internal topic __consumer_offsets"), "{notes:?}");
+        assert!(notes[1].starts_with("user eve is not created"), "{notes:?}");
+        assert_eq!(declared.users.unwrap()["bob"].password.as_deref(), Some("hush"));
     }
 }

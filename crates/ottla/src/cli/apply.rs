@@ -1,21 +1,17 @@
 //! `ottla apply` and `ottla export`: topics, users, ACLs, quotas and schemas as a file.
 
-use std::fs::File;
-use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 use ottla_client::cluster::ClusterClient;
-use ottla_client::credentials::secrets::{STANDARD_INPUT, file_failure};
+use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::failure::Failure;
 use ottla_client::registry::AdvertisedRegistry;
 use ottla_client::topic_changes::confirm_earlier_changes;
-use ottla_config::ByteSize;
-use ottla_model::decode_text;
 use ottla_operations::apply::{
     Declared, Manifest, MigrationPhase, PlanLine, carry_out, checked_plan, export, export_schemas,
-    yaml,
+    read_declared, yaml,
 };
 
 use crate::cli::args::NodeArgs;
@@ -44,8 +40,8 @@ pub const EXAMPLES: &[Examples] = &[
 /// The arguments of `ottla apply`.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// YAML or JSON file with the lists topics, users, acls, quotas and schemas; repeatable. `-` is
-    /// standard input.
+    /// YAML or JSON file with the lists topics, users, acls, quotas and schemas, or with Strimzi's
+    /// KafkaTopic and KafkaUser; or a directory of such files. Repeatable; `-` is standard input.
     #[arg(short, long, value_name = "FILE", required = true, alias = "filename")]
     file: Vec<PathBuf>,
     /// Delete what the files do not declare, of the kinds that they list; asks for confirmation.
@@ -202,32 +198,4 @@ fn confirm_deletions(args: &ApplyArgs, lines: &[PlanLine]) -> Result<(), Failure
         counted(deleted().count(), "item")
     );
     confirm(&question, "delete", "nothing was changed")
-}
-
-/// The longest file: a hundred thousand topics with some configs each.
-const FILE_BYTES_MAX: u64 = 32 << 20;
-
-/// Reads files, and standard input for `-`.
-fn read_declared(paths: &[PathBuf]) -> Result<Declared, Failure> {
-    let mut declared = Declared::default();
-    for path in paths {
-        let text = read_file(path).map_err(|error| file_failure(path, error))?;
-        let directory = path.parent().unwrap_or(Path::new(""));
-        declared.add_text(&text, directory).map_err(|error| file_failure(path, error))?;
-    }
-    Ok(declared)
-}
-
-fn read_file(path: &Path) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let read = match path == Path::new(STANDARD_INPUT) {
-        true => io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
-        false => {
-            File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        }
-    };
-    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
-        return Err(format!("the file is larger than {}; split it", ByteSize(FILE_BYTES_MAX)));
-    }
-    decode_text(&bytes).map_err(|error| error.to_string())
 }

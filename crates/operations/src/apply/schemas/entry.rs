@@ -7,6 +7,7 @@ use ottla_client::registry::{RemoteSchema, qualified_subject};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::apply::document::whole_number;
 use crate::schemas::{compatibility_level, read_schema_file, schema_of_text, schema_type};
 
 /// One schema of a subject.
@@ -15,6 +16,7 @@ use crate::schemas::{compatibility_level, read_schema_file, schema_of_text, sche
 pub struct SchemaEntry {
     pub subject: String,
     /// Needed where a subject has several entries.
+    #[serde(default, deserialize_with = "whole_number")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,6 +40,7 @@ pub struct ReferenceEntry {
     pub name: String,
     pub subject: String,
     /// `None`: the subject's last entry, or else its latest version.
+    #[serde(default, deserialize_with = "whole_number")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
 }
