@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
-use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
 use ottla_env::Clock;
-use ottla_wire::fetched::plain_record;
+use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, Sequence};
+use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_wire::fetched::FetchedRecord;
+use ottla_wire::limits::FRAME_BYTES_MAX;
 
 use crate::cluster::{ClusterClient, is_transient, refusal};
 use crate::failure::Failure;
@@ -36,13 +38,28 @@ pub struct TopicWriter {
     /// The next sequence of each partition.
     sequences: BTreeMap<i32, i32>,
     may_have_stored: bool,
+    /// Those of every record. A name may repeat.
+    headers: Vec<(String, Option<String>)>,
 }
 
 impl TopicWriter {
     /// A writer to a topic.
     pub fn new(client: ClusterClient, topic: &str) -> Self {
         let (topic, sequences) = (topic.to_owned(), BTreeMap::new());
-        Self { client, topic, producer: None, sequences, may_have_stored: false }
+        Self {
+            client,
+            topic,
+            producer: None,
+            sequences,
+            may_have_stored: false,
+            headers: Vec::new(),
+        }
+    }
+
+    /// Gives every record these headers, in their order.
+    #[must_use]
+    pub fn with_headers(self, headers: Vec<(String, Option<String>)>) -> Self {
+        Self { headers, ..self }
     }
 
     /// Whether the last write may have stored some of its records, although it failed.
@@ -56,7 +73,7 @@ impl TopicWriter {
         let mut pending = BTreeMap::new();
         for (partition, records) in records {
             let producer = self.producer().await?;
-            pending.insert(partition, self.encode(producer, partition, records)?);
+            pending.insert(partition, self.encode(producer, partition, &records)?);
         }
         let mut retries = self.client.retries();
         while !pending.is_empty() {
@@ -123,24 +140,31 @@ impl TopicWriter {
         &mut self,
         (producer_id, producer_epoch): (i64, i16),
         partition: i32,
-        records: Vec<(Option<Bytes>, Bytes)>,
+        records: &[(Option<Bytes>, Bytes)],
     ) -> Result<Bytes, Failure> {
         let sequence = self.sequences.entry(partition).or_default();
-        let (first, now) = (*sequence, Clock::system().now().0);
+        let (first, now) = (*sequence, Clock::system().now());
         // Sequences continue at 0 after the largest one.
         *sequence = first.wrapping_add(records.len() as i32) & i32::MAX;
-        let records = records.into_iter().zip(0..).map(|((key, value), index)| Record {
-            producer_id,
-            producer_epoch,
-            offset: i64::from(index),
-            sequence: first.wrapping_add(index),
-            ..plain_record(key, value, now)
-        });
-        let records: Vec<_> = records.collect();
-        let mut batch = BytesMut::new();
-        let options = RecordEncodeOptions { version: 2, compression: Compression::None };
-        RecordBatchEncoder::encode(&mut batch, &records, &options)?;
-        Ok(batch.freeze())
+        let headers = self.headers.iter();
+        let headers =
+            headers.map(|(name, value)| (name.as_bytes(), value.as_deref().map(str::as_bytes)));
+        let mut content = FetchedRecord { headers: headers.collect(), ..FetchedRecord::default() };
+        let mut builder = BatchBuilder::default();
+        for (key, value) in records {
+            content.key = key.as_deref();
+            content.value = Some(value);
+            if !builder.push(&content, FRAME_BYTES_MAX) {
+                return Err(Failure::new(format!("a batch exceeds {FRAME_BYTES_MAX} bytes")));
+            }
+        }
+        let producer = BatchProducer {
+            id: ProducerId(producer_id),
+            epoch: ProducerEpoch(producer_epoch),
+            base_sequence: Sequence(first),
+        };
+        let stamp = BatchStamp { producer, is_transactional: false, base_time: now, max_time: now };
+        Ok(builder.finish_stamped(stamp))
     }
 }
 

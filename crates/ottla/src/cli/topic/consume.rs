@@ -68,6 +68,15 @@ pub struct ConsumeArgs {
         conflicts_with_all = ["from", "from_beginning"]
     )]
     last: Option<u32>,
+    /// Exit before this position in each partition, or at the log end. It has the forms of --from.
+    #[arg(
+        long,
+        value_name = "POSITION",
+        value_parser = position,
+        allow_hyphen_values = true,
+        conflicts_with_all = ["last", "follow"]
+    )]
+    until: Option<Position>,
     /// Wait for new records after those of --last.
     #[arg(long, conflicts_with = "exit")]
     follow: bool,
@@ -108,7 +117,7 @@ impl ConsumeArgs {
 
     /// Whether the command waits for records after the log end.
     fn follows(&self) -> bool {
-        self.follow || (!self.exit && self.last.is_none())
+        self.follow || (!self.exit && self.last.is_none() && self.until.is_none())
     }
 }
 
@@ -150,11 +159,12 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     let has_gaps = layout.is_internal && args.last.is_some();
     let start = if has_gaps { Position::Start } else { args.start() };
     let starts = offsets_of(start, &mut client, name, &ranges).await?;
+    let ends = offsets_of(args.until.unwrap_or(Position::End), &mut client, name, &ranges).await?;
     for ((&partition, range), start) in ranges.iter_mut().zip(starts.into_values()) {
         if !(range.start..=range.end).contains(&start) {
             return Err(out_of_range(name, partition, start, range));
         }
-        range.start = start;
+        *range = start..ends[&partition].clamp(start, range.end);
     }
     let mut decoder = args.decoding.decoder(&args.address, name).await?;
     let has_several = ranges.values().filter(|range| !range.is_empty()).nth(1).is_some();

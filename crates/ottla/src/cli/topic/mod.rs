@@ -91,6 +91,7 @@ pub const EXAMPLES: &[Examples] = &[
         &[
             "ottla topic create greetings --if-not-exists && echo hello | ottla topic produce greetings",
             "ottla topic produce orders --key-separator : < orders.txt",
+            "echo hello | ottla topic produce orders --header source=shop --header trace=7",
             r#"echo '{"id": 1}' | ottla topic produce orders --encode"#,
         ],
     ),

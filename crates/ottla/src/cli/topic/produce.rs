@@ -31,6 +31,9 @@ use crate::output::printable;
 /// Bytes of a record besides its key and value, at most.
 const RECORD_FIELDS_BYTES: usize = 32;
 
+/// The same for a header: two lengths.
+const HEADER_FIELDS_BYTES: usize = 10;
+
 /// What `ottla topic produce` writes.
 #[derive(Clone, Debug, Args)]
 pub struct ProduceArgs {
@@ -44,6 +47,9 @@ pub struct ProduceArgs {
     /// [default: no key]
     #[arg(short, long, value_name = "TEXT", short_alias = 'K')]
     key_separator: Option<String>,
+    /// Header of every record; repeatable, and a name may repeat. A name alone has a null value.
+    #[arg(short = 'H', long, value_name = "NAME=VALUE", value_parser = header)]
+    header: Vec<(String, Option<String>)>,
     /// Store each line's bytes as they are, with carriage returns and byte order marks.
     #[arg(long)]
     raw: bool,
@@ -56,7 +62,25 @@ pub struct ProduceArgs {
     address: NodeAddress,
 }
 
+/// Parses a value of `--header`.
+fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
+    match text.split_once('=') {
+        None if text.contains(':') => Err("expected NAME=VALUE, with = and not : after the name"),
+        None if !text.is_empty() => Ok((text.to_owned(), None)),
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), Some(value.to_owned()))),
+        _ => Err("expected NAME=VALUE with a name, such as source=shop"),
+    }
+}
+
 impl ProduceArgs {
+    /// The bytes that the headers add to each record, at most.
+    fn header_bytes(&self) -> usize {
+        let lengths = self.header.iter().map(|(name, value)| {
+            HEADER_FIELDS_BYTES + name.len() + value.as_ref().map_or(0, String::len)
+        });
+        lengths.sum()
+    }
+
     /// The text between key and value; `None` without keys.
     fn separator(&self) -> Result<Option<&str>, Failure> {
         let (mut separator, mut has_keys) = (self.key_separator.as_deref(), None);
@@ -86,11 +110,12 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
     let batch_bytes_max = batch_bytes_max.and_then(|config| config.value?.parse().ok());
     let batch_bytes_max = batch_bytes_max.unwrap_or(FRAME_BYTES_MAX).min(FRAME_BYTES_MAX);
     let encoder = args.encoding.encoder(&args.address, name, separator.is_some()).await?;
-    let form = LineForm { separator, encoder };
+    let form = LineForm { separator, encoder, header_bytes: args.header_bytes() };
     let splitter = LineSplitter::new(args.raw, batch_bytes_max + separator.map_or(0, str::len));
     let mut input = InputLines::of_stdin(splitter)?;
     let request_bytes = PRODUCE_BYTES.min(batch_bytes_max.saturating_sub(BATCH_HEADER_BYTES));
-    let (mut writer, mut stored) = (TopicWriter::new(client, name), 0);
+    let mut writer = TopicWriter::new(client, name).with_headers(args.header.clone());
+    let mut stored = 0;
     for turn in 0.. {
         let lines = input.next(request_bytes).await;
         let mut lines =
@@ -134,6 +159,7 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
 struct LineForm<'a> {
     separator: Option<&'a str>,
     encoder: LineEncoder,
+    header_bytes: usize,
 }
 
 struct LineRecord {
@@ -167,7 +193,7 @@ impl LineForm<'_> {
                 Err(problem) => return ConvertedLines { records, problem: Some(problem) },
             };
             bytes += record.key.as_ref().map_or(0, Bytes::len) + record.value.len();
-            bytes += RECORD_FIELDS_BYTES;
+            bytes += RECORD_FIELDS_BYTES + self.header_bytes;
             if bytes > request_bytes && !records.is_empty() {
                 break;
             }
@@ -296,6 +322,14 @@ mod tests {
         assert_eq!(parts(":", Some(":")), Some((Some("".into()), "".into())));
         assert_eq!(parts("a: b", None), Some((None, "a: b".into())));
         assert_eq!(parts("abc", Some(": ")), None);
+    }
+
+    #[test]
+    fn a_header_is_divided_at_its_first_equals_sign() {
+        assert_eq!(header("a=b=c:d"), Ok(("a".into(), Some("b=c:d".into()))));
+        assert_eq!(header("a="), Ok(("a".into(), Some(String::new()))));
+        assert_eq!(header("a"), Ok(("a".into(), None)));
+        assert!(["", "=b", "a:b"].into_iter().all(|text| header(text).is_err()));
     }
 
     #[test]
