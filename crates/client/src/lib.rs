@@ -23,6 +23,7 @@ pub mod ports;
 pub mod quotas;
 pub mod reader;
 pub mod registry;
+pub mod rule_flaws;
 pub mod sasl;
 pub mod share_groups;
 pub mod topic_changes;

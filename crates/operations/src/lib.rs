@@ -41,11 +41,12 @@ mod offset_gaps;
 pub mod positions;
 pub mod progress;
 mod restore;
-pub mod rule_flaws;
 pub mod schemas;
 pub mod store_check;
 pub mod tunnel;
 pub mod upgrade;
+
+pub use ottla_client::rule_flaws;
 
 pub use access::{
     AccessError, ClusterAccess, ClusterPlace, ControlAccess, FoundCluster, Intent,
@@ -63,3 +64,6 @@ pub use restore::{
     Recommitted, RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory,
     back_up, expire_backups, open_transactions, restore, restore_without_missing,
 };
+
+const _: () =
+    assert!(rule_flaws::CLIENT_ID_BYTES_MAX == ottla_service::limits::CLIENT_ID_BYTES_MAX);

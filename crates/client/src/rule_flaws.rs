@@ -1,4 +1,4 @@
-//! ACLs and quotas that would not apply to what was meant. Flags and files get the same checks.
+//! ACLs and quotas that would not apply to what was meant. Flags, files and the console get the same checks.
 //!
 //! Brokers store any name, as Kafka does, and other tools store such rules. So only a new one is refused.
 
@@ -6,12 +6,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ottla_authorizer::{is_matchable_host, supported_operations};
-use ottla_client::quotas::EntityParts;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NameError, PatternType, Principal,
     ResourceType, TopicName, printable,
 };
-use ottla_service::limits::CLIENT_ID_BYTES_MAX;
+
+use crate::quotas::EntityParts;
+
+/// The bytes of a client id that a broker keeps.
+pub const CLIENT_ID_BYTES_MAX: usize = 256;
 
 /// The beginning of the topic resource that stands for a subject of the schema registry.
 pub const SUBJECT_RESOURCE_PREFIX: &str = "@subject:";
