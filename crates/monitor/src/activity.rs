@@ -53,6 +53,8 @@ pub struct NodeActivity {
     pub merge_delay: u64,
     /// The same for the deletion of condemned objects.
     pub sweep_delay: u64,
+    /// Whether its object store is a directory or memory, for which no cloud bills.
+    pub has_local_store: bool,
 }
 
 impl NodeActivity {

@@ -29,7 +29,7 @@ pub struct TopicFigures {
     pub records_per_second: f64,
     /// Bytes of fetched batches.
     pub fetched_bytes_per_second: f64,
-    /// The cost of its stored bytes in 30 days, at S3's list price.
+    /// The cost of its stored bytes in 30 days, at S3's list price; 0 in a directory.
     pub storage_dollars_per_month: f64,
 }
 
@@ -94,6 +94,9 @@ impl ObservedTopics {
         });
         for topic in ranked.into_iter().take(max) {
             topic.totals = Some(earlier(topic).unwrap_or_default());
+        }
+        if activities.values().any(|activity| activity.has_local_store) {
+            self.by_name.values_mut().for_each(|one| one.figures.storage_dollars_per_month = 0.0);
         }
         self.other_totals = previous.other_totals;
         for activity in activities.values().filter(|activity| activity.seconds > 0.0) {

@@ -32,6 +32,9 @@ pub struct HistoryPoint {
     pub dollars_per_month: BTreeMap<String, f64>,
     /// Record bytes that wait for their first merge.
     pub backlog_bytes: u64,
+    /// Whether the object store is a directory. Every cost is 0 then.
+    #[serde(default)]
+    pub has_local_store: bool,
 }
 
 /// The objects of the cluster.
@@ -46,6 +49,9 @@ pub struct StorageFigures {
     pub backlog_seconds: u64,
     /// The cost of 30 days at the current rates and S3's list prices, by item.
     pub dollars_per_month: BTreeMap<String, f64>,
+    /// Whether the object store is a directory. Every cost is 0 then.
+    #[serde(default)]
+    pub has_local_store: bool,
 }
 
 /// The objects of one level.
@@ -107,12 +113,14 @@ impl Observation {
             ("storage", levels.iter().map(|level| prices::of_storage(level.bytes)).sum()),
             ("cross-zone", of_clients + self.inline_cost(self.total("route.inline"))),
         ];
+        let has_local_store = self.activities.values().any(|activity| activity.has_local_store);
         StorageFigures {
+            has_local_store,
             backlog_bytes: levels[0].live_bytes,
             backlog_seconds: self.objects.unmerged_ms / 1_000,
             dollars_per_month: requests
                 .chain(rest)
-                .map(|(item, cost)| (item.to_owned(), cost))
+                .map(|(item, cost)| (item.to_owned(), if has_local_store { 0.0 } else { cost }))
                 .collect(),
             levels,
         }
@@ -130,7 +138,8 @@ impl Observation {
             .filter_map(|(stage, counts)| Some((stage.to_owned(), counts.quantile(0.99)?)));
         let [produced_bytes_per_second, records_per_second, fetched_bytes_per_second] =
             self.topics.rates;
-        let StorageFigures { dollars_per_month, backlog_bytes, .. } = self.storage();
+        let StorageFigures { dollars_per_month, backlog_bytes, has_local_store, .. } =
+            self.storage();
         HistoryPoint {
             time: self.time_ms,
             produced_bytes_per_second,
@@ -139,6 +148,7 @@ impl Observation {
             p99_seconds: p99.collect(),
             dollars_per_month,
             backlog_bytes,
+            has_local_store,
         }
     }
 }

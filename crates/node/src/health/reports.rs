@@ -13,6 +13,7 @@ use ottla_monitor::health::{
 use ottla_monitor::inspection::{InspectionReply, NodeDiagnostics, NodeRequest, reply};
 use ottla_monitor::limits::LISTED_CLIENTS_MAX;
 use ottla_monitor::observer::Observer;
+use ottla_object_io::StoreUrl;
 use ottla_object_io::{STORE_FAULTS, Store, known_remedy};
 use ottla_rpc::LocalNode;
 use ottla_service::Service;
@@ -102,6 +103,8 @@ impl OwnHealth {
         let options = &self.options;
         let mut activity = self.sampler.lock().take(&self.metrics);
         activity.zone = options.broker.az.0.to_string();
+        activity.has_local_store =
+            matches!(options.store_url.parse(), Ok(StoreUrl::File(_) | StoreUrl::Memory));
         if let Some(service) = self.service() {
             add_traffic(&mut activity, &service, (self.local.id().0, &options.broker.az.0));
         }
