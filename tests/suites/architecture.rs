@@ -75,7 +75,7 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "http",
         "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
-         groups schemas service http-server registry",
+         groups schemas service http-server registry client",
     ),
     (
         "node",

@@ -81,6 +81,16 @@ async fn the_cli_and_the_admin_api_show_lag_records_in_flight_and_redeliveries()
     assert_eq!(figures().await?, [2, 8, 7, 3, 1]);
     let (_, body) = ottla_tests::http::get(node.admin_port(), "/v1/group?group=workers").await?;
     ensure!(body.contains(r#""inFlight":7"#) && body.contains(r#""redelivered":3"#), "{body}");
+    assert_eq!(serde_json::from_str::<Value>(&body)?["lag"], 8);
+    let waiting = ottla_tests::wait::Wait::new("the group in the list", ottla_tests::wait::SOON);
+    let listed = loop {
+        let (_, body) = ottla_tests::http::get(node.admin_port(), "/v1/groups").await?;
+        match serde_json::from_str::<Value>(&body)?["items"].get(0) {
+            Some(listed) => break listed.clone(),
+            None => waiting.pause().await?,
+        }
+    };
+    ensure!(listed["lag"] == 8 && listed["protocol"] == "share", "{listed}");
     for command in ["group list", "group describe workers"] {
         let shown = node.ask_as_client(command).await.context(command)?;
         ensure!(shown.contains("share"), "{shown}");

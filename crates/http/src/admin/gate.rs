@@ -41,7 +41,7 @@ pub struct AdminSecurity {
     pub is_audited: bool,
     /// Whether the monitoring port has the metrics of topics and groups.
     pub exposes_names: bool,
-    /// Whether the console, and the operations on records and offsets, are served.
+    /// Whether the console, the reads of records, and the changes that a broker makes, are served.
     pub has_console: bool,
 }
 

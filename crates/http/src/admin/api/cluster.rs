@@ -50,6 +50,9 @@ pub struct NodeSummary {
     pub missing_entries: Option<u64>,
     /// `serving` or `draining`, for a broker.
     pub broker_state: Option<String>,
+    /// A broker's addresses for clients.
+    #[serde(default)]
+    pub endpoints: Vec<String>,
     /// Its own report.
     pub process: Option<Box<ProcessReport>>,
     /// The reason why there is no such report.
@@ -137,6 +140,7 @@ pub(super) async fn list_nodes(call: &ApiCall, _: NoFields) -> ApiResult<NodeLis
             broker_state: broker
                 .filter(|one| !one.endpoints.is_empty())
                 .map(|one| one.state.clone()),
+            endpoints: broker.map(|one| one.endpoints.clone()).unwrap_or_default(),
             error: silence
                 .or_else(|| process.is_none().then(|| "it runs an earlier release".to_owned())),
             process,

@@ -81,14 +81,25 @@ impl From<ServiceError> for ApiError {
             Kind::UnknownTopic | Kind::UnknownTopicId | Kind::InvalidTopic => {
                 missing("no such topic or partition; see `ottla topic list`")
             }
-            Kind::Group(GroupError::GroupNotFound) => {
+            Kind::Group(GroupError::GroupNotFound | GroupError::InvalidGroupId) => {
                 missing("no such group; see `ottla group list`")
             }
             Kind::Group(GroupError::NotEmpty) => {
                 conflict("the group has members; stop its consumers first")
             }
             Kind::SecurityDisabled => conflict("authorization is off; set security.authorization"),
-            Kind::Unsupported | Kind::PolicyViolation => {
+            Kind::InvalidPartitions
+            | Kind::InvalidReplicationFactor
+            | Kind::InvalidAssignment
+            | Kind::InvalidConfig
+            | Kind::InvalidRequest
+            | Kind::InvalidRecord
+            | Kind::InvalidTimestamp
+            | Kind::BatchTooLarge
+            | Kind::UnacceptableCredential => Self::invalid(error.to_string()),
+            Kind::ResourceNotFound => Self::new(StatusCode::NOT_FOUND, error.to_string()),
+            Kind::QuotaExceeded => Self::throttled(Duration::ZERO),
+            Kind::Unsupported | Kind::PolicyViolation | Kind::TopicExists => {
                 Self::new(StatusCode::CONFLICT, error.to_string())
             }
             Kind::Storage => {

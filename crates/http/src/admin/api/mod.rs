@@ -12,15 +12,20 @@ mod error;
 mod groups;
 mod list;
 mod login;
+mod newest;
 mod openapi;
 mod position;
+mod produce;
+mod record_cursor;
 mod record_page;
 mod record_schemas;
 mod records;
 mod reset;
 mod schemas;
 mod security;
+mod security_changes;
 mod table;
+mod topic_changes;
 mod topics;
 
 use std::net::SocketAddr;
@@ -97,6 +102,10 @@ pub(super) async fn serve(shared: Shared, request: Request) -> Response {
     match timeout(OPERATION_TIME_MAX, run(shared, operation, request)).await {
         Ok(Ok(json)) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
         Ok(Err(error)) => error.into_response(),
+        Err(_) if matches!(operation.right, ApiRight::Change | ApiRight::Write) => {
+            let message = "timed out; the change may or may not be made, so check before you retry";
+            ApiError::from(message.to_owned()).into_response()
+        }
         Err(_) => {
             ApiError::from("timed out; see `ottla doctor`, and retry".to_owned()).into_response()
         }
@@ -139,6 +148,11 @@ async fn run(
     result
 }
 
+/// The result of a call of the service layer with one element.
+fn only<T>(mut results: Vec<T>) -> T {
+    results.pop().expect("every element of a request has a result")
+}
+
 impl ApiCall {
     fn request(&self) -> AdminRequest<'_> {
         AdminRequest { client: &self.client, headers: &self.headers, line: self.operation.line }
@@ -146,7 +160,7 @@ impl ApiCall {
 
     /// Finds the user, and checks the operation's right.
     async fn admit(&mut self) -> ApiResult<AuditEntry> {
-        use ApiRight::{ByAcl, Cluster, Login, Offsets, Open, Records, Session};
+        use ApiRight::{ByAcl, Change, Cluster, Login, Open, Records, Session, Write};
         let (gate, right) = (&self.shared.gate, self.operation.right);
         match right {
             Open | Login => gate.check_origin(self.request())?,
@@ -155,15 +169,17 @@ impl ApiCall {
         let (security, is_change) =
             (&gate.security, self.operation.has_header() && self.operation.method() != "GET");
         let refusal = match right {
-            Records | Offsets if !security.has_console => "console.enabled is false on this node",
+            Records | Change | Write if !security.has_console => {
+                "console.enabled is false on this node"
+            }
             // This port would bypass the logins of the Kafka listeners.
-            ByAcl | Records | Offsets if security.is_audited && security.login.is_none() => {
+            ByAcl | Records | Change | Write if security.is_audited && security.login.is_none() => {
                 "this node has security, and its admin port has no logins; set admin.authentication"
             }
             _ if is_change && self.is_read_only() => {
                 "without security, this API is read-only beyond loopback; connect on the node's own machine, or set security.bootstrap_user"
             }
-            Offsets if !self.headers.contains_key(COMMAND_HEADER) => {
+            Change | Write if !self.headers.contains_key(COMMAND_HEADER) => {
                 "this request needs the header ottla-command, with any value"
             }
             Cluster(right) => return Ok(gate.grant(self.request(), &self.user, right)?),
@@ -187,7 +203,8 @@ impl ApiCall {
         let operation = (self.operation.run)(self, input);
         let wanted = match self.operation.right {
             ApiRight::Records => QuotaUse::Read,
-            ApiRight::ByAcl | ApiRight::Offsets => QuotaUse::Request,
+            ApiRight::Write => QuotaUse::Write,
+            ApiRight::ByAcl | ApiRight::Change => QuotaUse::Request,
             _ => return operation.await,
         };
         // The operation reports a node without a broker.
@@ -231,6 +248,9 @@ impl ApiCall {
 impl ApiOperation {
     /// Whether a request needs [`COMMAND_HEADER`].
     fn has_header(&self) -> bool {
-        matches!(self.right, ApiRight::Offsets | ApiRight::Cluster(AdminRight::Alter(_)))
+        matches!(
+            self.right,
+            ApiRight::Change | ApiRight::Write | ApiRight::Cluster(AdminRight::Alter(_))
+        )
     }
 }

@@ -32,7 +32,7 @@ impl SeekKind {
             (Self::Offset, Some(offset)) => Ok(Position::Offset(offset)),
             (Self::Time, Some(ms)) => Ok(Position::Time(TimestampMs(ms))),
             _ => Err(ApiError::invalid(
-                "`at` goes with the positions last, offset and time, and with no other",
+                "`at` and `untilAt` go with the positions last, offset and time, and with no other",
             )),
         }
     }

@@ -13,6 +13,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::newest::NewestRanking;
+use super::record_cursor::UnreadRange;
 use super::record_schemas::{FieldDecoding, PageSchemas, SchemaOfRecord, SchemaSide};
 
 /// The decompressed bytes of one batch, and those that end a request.
@@ -31,12 +33,35 @@ pub(super) struct RecordPage {
     items: Vec<ShownRecord>,
     /// The position of the next page.
     cursor: String,
-    /// Whether all committed records were read.
+    /// Whether all committed records of the range were read.
     is_at_end: bool,
+    /// The offsets that the cursor has not reached yet.
+    remaining: i64,
+    /// Null while the node still looks for the newest records; continue with the cursor.
+    place: Option<PagePlace>,
     /// The number of records that the filter has seen.
     scanned: u64,
     /// A line for each batch that could not be decoded.
     skipped: Vec<String>,
+}
+
+/// The part of a topic that a page covers.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PagePlace {
+    /// Its first position, for `before`.
+    pub start: String,
+    /// The position after it, for `cursor`.
+    pub end: String,
+    /// The offsets before it.
+    pub earlier: i64,
+    /// The committed offsets after it.
+    pub later: i64,
+}
+
+impl RecordPage {
+    pub fn without_records(cursor: String, remaining: i64) -> Self {
+        Self { cursor, remaining, ..Self::default() }
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -84,12 +109,67 @@ struct ShownBytes {
 
 /// The fetched records of a partition, and the progress of a page in them.
 pub(super) struct ScannedPartition {
-    pub index: i32,
-    /// The offset of the first record that the page has not seen.
-    pub next: i64,
-    pub records: FetchedRecords,
+    pub range: UnreadRange,
+    records: FetchedRecords,
     /// The records that the page still takes from them.
-    pub share: usize,
+    share: usize,
+}
+
+impl ScannedPartition {
+    pub fn all(ranges: Vec<UnreadRange>, fetched: Vec<FetchedRecords>, share: usize) -> Vec<Self> {
+        let both = ranges.into_iter().zip(fetched);
+        both.map(|(range, records)| Self { range, records, share }).collect()
+    }
+
+    /// Ranks the records of one fetch, as far as one request may decompress them.
+    pub fn rank_all(partitions: &mut [Self], ranking: &mut NewestRanking) {
+        let mut decoded_bytes = 0;
+        let mut scratch = Scratch::default();
+        for partition in partitions {
+            let mut aborted = partition.aborted();
+            let batches = partition.records.pieces.concat();
+            for (header, bytes) in batch::walk(&batches).map_while(Result::ok) {
+                let unread = partition.range.next..partition.end();
+                if unread.is_empty() || decoded_bytes >= DECODED_BYTES_MAX {
+                    break;
+                }
+                if !aborted.is_aborted(&header) && end_of(&header) > unread.start {
+                    let plain = PlainBatch::within(bytes, DECODED_BYTES_MAX, &mut scratch);
+                    decoded_bytes +=
+                        plain.as_ref().map_or(DECODED_BYTES_MAX, PlainBatch::plain_bytes);
+                    let index = partition.range.index;
+                    match &plain {
+                        Ok(plain) => {
+                            let records = plain.records_within(0).map_while(|record| record);
+                            for record in records.filter(|record| unread.contains(&record.offset)) {
+                                ranking.add(index, record.offset, record.timestamp);
+                            }
+                        }
+                        // The page that reaches this batch reports it.
+                        Err(_) => {
+                            let last = end_of(&header).min(unread.end) - 1;
+                            ranking.add(index, last, header.max_timestamp);
+                        }
+                    }
+                }
+                partition.advance(end_of(&header));
+            }
+        }
+    }
+
+    fn aborted(&self) -> AbortedProducers {
+        AbortedProducers::new(
+            self.records.aborted.iter().map(|(id, first)| (id.0, first.0)).collect(),
+        )
+    }
+
+    fn end(&self) -> i64 {
+        self.range.end.unwrap_or(i64::MAX)
+    }
+
+    fn advance(&mut self, offset: i64) {
+        self.range.next = self.range.next.max(offset.min(self.end()));
+    }
 }
 
 /// The state of a scan that decodes by schema.
@@ -148,15 +228,14 @@ impl RecordScan {
 
     /// Adds the next records of a partition, up to its share.
     pub fn add(&mut self, partition: &mut ScannedPartition) {
-        let aborted = partition.records.aborted.iter().map(|(id, first)| (id.0, first.0));
-        let mut aborted = AbortedProducers::new(aborted.collect());
+        let mut aborted = partition.aborted();
         let batches = partition.records.pieces.concat();
         let mut scratch = Scratch::default();
         for (header, bytes) in batch::walk(&batches).map_while(Result::ok) {
-            if partition.share == 0 || self.room() == 0 {
+            if partition.share == 0 || self.room() == 0 || partition.range.next >= partition.end() {
                 break;
             }
-            if !aborted.is_aborted(&header) && end_of(&header) > partition.next {
+            if !aborted.is_aborted(&header) && end_of(&header) > partition.range.next {
                 let plain = PlainBatch::within(bytes, DECODED_BYTES_MAX, &mut scratch);
                 let added = plain
                     .as_ref()
@@ -169,17 +248,17 @@ impl RecordScan {
                 }
                 match added {
                     Ok(Some(unseen)) => {
-                        partition.next = unseen;
+                        partition.advance(unseen);
                         return;
                     }
                     Ok(None) => {}
                     Err(reason) => self.page.skipped.push(format!(
                         "partition {}, batch at offset {}: {reason}; try `ottla topic consume`",
-                        partition.index, header.base_offset
+                        partition.range.index, header.base_offset
                     )),
                 }
             }
-            partition.next = partition.next.max(end_of(&header));
+            partition.advance(end_of(&header));
         }
     }
 
@@ -192,10 +271,10 @@ impl RecordScan {
         let mut records = batch.records_within(HEADERS_MAX);
         while let Some(record) = records.next() {
             let record = record.ok_or("a record is malformed")?;
-            if record.offset < partition.next {
+            if record.offset < partition.range.next {
                 continue;
             }
-            if partition.share == 0 || self.room() == 0 {
+            if partition.share == 0 || self.room() == 0 || record.offset >= partition.end() {
                 return Ok(Some(record.offset));
             }
             if let Some(SchemaScan { schemas, .. }) = &mut self.by_schema
@@ -207,7 +286,7 @@ impl RecordScan {
                 return Ok(Some(record.offset));
             }
             self.page.scanned += 1;
-            if self.add_record(partition.index, record) {
+            if self.add_record(partition.range.index, record) {
                 partition.share -= 1;
             }
         }
@@ -278,8 +357,8 @@ impl RecordScan {
         ShownBytes { size: bytes.len(), base64: BASE64_STANDARD.encode(&bytes[..length]) }
     }
 
-    pub fn finish(self, cursor: String, is_at_end: bool) -> RecordPage {
+    pub fn finish(self, cursor: String, remaining: i64, place: PagePlace) -> RecordPage {
         assert!(self.page.items.len() <= self.limit, "I-BOUND: a page of records");
-        RecordPage { cursor, is_at_end, ..self.page }
+        RecordPage { cursor, is_at_end: remaining == 0, remaining, place: Some(place), ..self.page }
     }
 }

@@ -3,30 +3,34 @@
 //! A request does a bounded amount of work within its user's quota, and returns a cursor. The node keeps nothing between requests: a client
 //! continues a search, or follows a topic, by sending the cursor again. Partitions take turns in the cursor's order.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::PartitionBounds;
+use ottla_model::position::Position;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::{
     Caller, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel, Service,
-    ServiceErrorKind as Kind, TopicKey, WantedPartition,
+    ServiceErrorKind as Kind, TopicKey, WantedPartition, is_internal,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::list::UpTo;
+use super::newest::{NewestRanking, RANKED_MAX, RANKING_MARK};
 use super::position::{SeekKind, seek};
-use super::record_page::{RecordPage, RecordScan, ScannedPartition};
+use super::record_cursor::{CURSOR_PARTITIONS_MAX, UnreadRange, parse_ranges, ranges_text};
+use super::record_page::{PagePlace, RecordPage, RecordScan, ScannedPartition};
 use super::{ApiCall, ApiError, ApiResult};
-
-/// The partitions of a cursor, which has to fit into a URL.
-const CURSOR_PARTITIONS_MAX: usize = 1_000;
 
 /// The partitions and the bytes of one fetch.
 const FETCH_PARTITIONS_MAX: usize = 16;
 const FETCH_BYTES_MAX: usize = 2 << 20;
+
+/// The partitions of one fetch of a ranking, which needs few bytes of each.
+const RANKING_PARTITIONS_MAX: usize = 64;
 
 /// No further fetch begins after this time.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
@@ -41,11 +45,20 @@ pub(super) struct RecordsQuery {
     /// The first position.
     #[serde(default)]
     from: SeekKind,
-    /// The records before the end, which the partitions share; the offset; or the milliseconds since 1970.
+    /// The number of the newest records, by timestamp; the offset; or the milliseconds since 1970.
     at: Option<u64>,
-    /// The cursor of the previous page. It replaces `partition`, `from` and `at`.
+    /// Whether `last` counts offsets in each partition instead, as it does beyond 10,000.
+    #[serde(default)]
+    per_partition: bool,
+    /// The position before which the read ends. Not set: its cursor also finds later records.
+    until: Option<SeekKind>,
+    /// The same as `at`, for `until`.
+    until_at: Option<u64>,
+    /// The `start` of a page. It replaces `partition` and `until`, so `last` finds the page before that one.
+    before: Option<String>,
+    /// The `cursor` or the `end` of the previous page. It replaces `partition` and all positions.
     cursor: Option<String>,
-    /// Only records with this text in their key, their value or a header.
+    /// Only records with this text in their key, their value or a header. The positions count all records.
     #[serde(default)]
     filter: String,
     /// Whether keys and values that name a schema are also decoded, and searched as JSON. Needs DESCRIBE on one of the
@@ -60,55 +73,264 @@ pub(super) struct RecordsQuery {
     field_bytes: UpTo<1_048_576, 16_384>,
 }
 
-/// Partitions with their next offsets.
-type RecordCursor = VecDeque<(i32, i64)>;
+/// One request's view of a topic.
+struct TopicRead<'a> {
+    call: &'a ApiCall,
+    service: Arc<Service>,
+    caller: Caller,
+    query: &'a RecordsQuery,
+    bounds: Vec<PartitionBounds>,
+    /// The offsets of an internal topic do not count its records.
+    has_gaps: bool,
+    began: Instant,
+}
+
+/// The ranges of a read, and the ranking that has to narrow them first.
+struct ReadPlan {
+    ranges: Vec<UnreadRange>,
+    ranking: Option<NewestRanking>,
+}
 
 pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResult<RecordPage> {
     let (service, caller) = call.caller()?;
-    let (_, partitions) = service.topic_overview(&caller, &query.topic).await?;
-    let bounds: Vec<PartitionBounds> = partitions.into_iter().map(|(bounds, _)| bounds).collect();
-    if !service.permits(&caller, AclOperation::Read, ResourceType::Topic, &query.topic) {
-        // The fetch audits the denial.
-        fetch((&service, &caller), &query.topic, &[(0, 0)]).await?;
-    }
-    let cursor = match &query.cursor {
-        Some(text) => parse_cursor(text, &bounds)
-            .ok_or_else(|| ApiError::invalid("the cursor does not fit this topic; seek again"))?,
-        None => first_cursor((&service, &caller), &query, &bounds).await?,
+    let (topic, partitions) = service.topic_overview(&caller, &query.topic).await?;
+    let read = TopicRead {
+        call,
+        service,
+        caller,
+        query: &query,
+        bounds: partitions.into_iter().map(|(bounds, _)| bounds).collect(),
+        has_gaps: is_internal(&topic),
+        began: Instant::now(),
     };
-    let is_unread = |(index, offset): &(i32, i64)| *offset < bounds[*index as usize].last_stable.0;
-    let (mut unread, mut done): (RecordCursor, RecordCursor) =
-        cursor.into_iter().partition(is_unread);
-    let mut scan = RecordScan::new(&query.filter, query.limit.0, query.field_bytes.0);
-    let began = Instant::now();
-    if query.decode {
-        scan.decode_for(SCAN_TIME_MAX);
+    if !read.service.permits(&read.caller, AclOperation::Read, ResourceType::Topic, &query.topic) {
+        // The fetch audits the denial.
+        read.fetch(&[UnreadRange { index: 0, next: 0, end: None }]).await?;
     }
-    while !unread.is_empty() && scan.room() > 0 && began.elapsed() < SCAN_TIME_MAX {
-        let share = (scan.room() / unread.len()).max(1);
-        let wanted: Vec<_> =
-            unread.drain(..unread.len().min(scan.room()).min(FETCH_PARTITIONS_MAX)).collect();
-        let Some(fetched) = fetch((&service, &caller), &query.topic, &wanted).await? else {
-            wanted.into_iter().rev().for_each(|position| unread.push_front(position));
-            break;
+    let ReadPlan { mut ranges, ranking } = match &query.cursor {
+        Some(cursor) => read.continued(cursor).ok_or_else(unfit_cursor)?,
+        None => read.plan().await?,
+    };
+    if let Some(ranking) = ranking {
+        let ranking = read.rank(ranking, &mut ranges).await?;
+        let remaining = read.remaining(&ranges);
+        if remaining > 0 {
+            let too_many =
+                "so many of the newest records take too long to find; ask for at most 500";
+            let cursor = ranking.cursor(&ranges).ok_or_else(|| too_many.to_owned())?;
+            return Ok(RecordPage::without_records(cursor, remaining));
+        }
+        ranges = ranking.finish(&ranges, &read.bounds);
+    }
+    read.page(ranges).await
+}
+
+fn unfit_cursor() -> ApiError {
+    ApiError::invalid("the cursor does not fit this topic; seek again")
+}
+
+impl TopicRead<'_> {
+    fn remaining(&self, ranges: &[UnreadRange]) -> i64 {
+        ranges.iter().map(|range| range.remaining(&self.bounds)).fold(0, i64::saturating_add)
+    }
+
+    fn is_unread(&self, range: &UnreadRange) -> bool {
+        range.remaining(&self.bounds) > 0
+    }
+
+    fn has_time(&self) -> bool {
+        self.began.elapsed() < SCAN_TIME_MAX
+    }
+
+    fn continued(&self, cursor: &str) -> Option<ReadPlan> {
+        if cursor.contains(RANKING_MARK) {
+            let (ranking, ranges) = NewestRanking::parse(cursor, &self.bounds)?;
+            return Some(ReadPlan { ranges, ranking: Some(ranking) });
+        }
+        Some(ReadPlan { ranges: parse_ranges(cursor, &self.bounds)?, ranking: None })
+    }
+
+    /// The ranges between the positions of the query.
+    async fn plan(&self) -> ApiResult<ReadPlan> {
+        let query = self.query;
+        let from = query.from.position(query.at)?;
+        let is_bounded = query.before.is_some() || query.until.is_some();
+        let ends = self.ends().await?;
+        let starts = match from {
+            Position::BeforeEnd(count) => {
+                let count = if self.has_gaps && count > 0 { i64::MAX } else { count };
+                let start_of = |end: &UnreadRange| {
+                    let log_start = self.bounds[end.index as usize].log_start.0;
+                    Position::BeforeEnd(count).within(&(log_start..end.next), None)
+                };
+                ends.iter().map(start_of).collect()
+            }
+            _ => self.seek(&ends, from).await?,
         };
-        let is_empty = fetched.iter().all(|records| records.length == 0);
-        let partitions = wanted
-            .into_iter()
-            .zip(fetched)
-            .map(|((index, next), records)| ScannedPartition { index, next, records, share });
-        let mut work = ScanWork { scan, partitions: partitions.collect() };
-        work = work.run(call, &query.topic).await?;
-        scan = work.scan;
-        for partition in work.partitions {
-            let position = (partition.index, partition.next);
-            if is_unread(&position) && !is_empty { &mut unread } else { &mut done }
-                .push_back(position);
+        let ranges = ends.iter().zip(starts).map(|(end, next)| UnreadRange {
+            index: end.index,
+            next,
+            end: Some(end.next.max(next)),
+        });
+        let mut ranges: Vec<UnreadRange> = ranges.collect();
+        let is_ranked = |count: &u64| {
+            query.from == SeekKind::Last
+                && !query.per_partition
+                && *count <= RANKED_MAX
+                && self.remaining(&ranges) > count.cast_signed()
+        };
+        let count = query.at.filter(is_ranked);
+        let ranking = count.map(|count| NewestRanking::new(count as usize, is_bounded));
+        if ranking.is_none() && !is_bounded {
+            ranges.iter_mut().for_each(|range| range.end = None);
+        }
+        Ok(ReadPlan { ranges, ranking })
+    }
+
+    /// The partitions of the query, each at the position where its committed records end for this read.
+    async fn ends(&self) -> ApiResult<Vec<UnreadRange>> {
+        let query = self.query;
+        let mut ends = match &query.before {
+            Some(text) => parse_ranges(text, &self.bounds).ok_or_else(unfit_cursor)?,
+            None => {
+                let mut ends = self.partitions()?;
+                let until = query.until.unwrap_or(SeekKind::End).position(query.until_at)?;
+                let offsets = self.seek(&ends, until).await?;
+                ends.iter_mut().zip(offsets).for_each(|(end, offset)| end.next = offset);
+                ends
+            }
+        };
+        for end in &mut ends {
+            let bounds = &self.bounds[end.index as usize];
+            end.next = end.next.min(bounds.last_stable.0).max(bounds.log_start.0);
+        }
+        Ok(ends)
+    }
+
+    fn partitions(&self) -> ApiResult<Vec<UnreadRange>> {
+        let all = 0..self.bounds.len() as i32;
+        let wanted = all.filter(|index| self.query.partition.is_none_or(|wanted| wanted == *index));
+        let ranges: Vec<_> =
+            wanted.map(|index| UnreadRange { index, next: 0, end: None }).collect();
+        match ranges.len() {
+            0 => Err(Kind::UnknownTopic.into()),
+            1..=CURSOR_PARTITIONS_MAX => Ok(ranges),
+            _ => Err(ApiError::invalid(format!(
+                "this topic has more than {CURSOR_PARTITIONS_MAX} partitions; name one"
+            ))),
         }
     }
-    let cursor: Vec<String> =
-        unread.iter().chain(&done).map(|(index, offset)| format!("{index}.{offset}")).collect();
-    Ok(scan.finish(cursor.join("_"), unread.is_empty()))
+
+    async fn seek(&self, ranges: &[UnreadRange], position: Position) -> ApiResult<Vec<i64>> {
+        let partitions: Vec<_> =
+            ranges.iter().map(|range| (range.index, self.bounds[range.index as usize])).collect();
+        seek((&self.service, &self.caller), (&self.query.topic, &partitions), position).await
+    }
+
+    /// Ranks the records of the ranges, as far as this request gets.
+    async fn rank(
+        &self,
+        mut ranking: NewestRanking,
+        ranges: &mut [UnreadRange],
+    ) -> ApiResult<NewestRanking> {
+        let mut width = RANKING_PARTITIONS_MAX;
+        loop {
+            let unread = ranges.iter_mut().filter(|range| self.is_unread(range));
+            let unread: Vec<&mut UnreadRange> = unread.take(width).collect();
+            let wanted: Vec<UnreadRange> = unread.iter().map(|range| **range).collect();
+            if wanted.is_empty() {
+                return Ok(ranking);
+            }
+            let Some(fetched) = self.fetch(&wanted).await? else { return Ok(ranking) };
+            let empty = fetched.iter().filter(|records| records.length == 0).count();
+            let is_empty = empty == fetched.len();
+            if empty > 0 {
+                // A batch is larger than its partition's part of the fetch.
+                width = (width / 2).max(2);
+            }
+            let mut partitions = ScannedPartition::all(wanted, fetched, usize::MAX);
+            let turn = self.call.shared.turns.decoding.acquire(self.call.key()).await;
+            let decode = move || {
+                let _turn = turn;
+                ScannedPartition::rank_all(&mut partitions, &mut ranking);
+                (ranking, partitions)
+            };
+            (ranking, partitions) = self.service.work_for(&self.caller, decode).await;
+            for (range, partition) in unread.into_iter().zip(partitions) {
+                *range = partition.range;
+                range.next = range.end.filter(|_| is_empty).unwrap_or(range.next);
+            }
+            if !self.has_time() {
+                return Ok(ranking);
+            }
+        }
+    }
+
+    /// The first records of the ranges.
+    async fn page(&self, ranges: Vec<UnreadRange>) -> ApiResult<RecordPage> {
+        let query = self.query;
+        let (mut unread, mut done): (VecDeque<_>, VecDeque<_>) =
+            ranges.iter().copied().partition(|range| self.is_unread(range));
+        let mut scan = RecordScan::new(&query.filter, query.limit.0, query.field_bytes.0);
+        if query.decode {
+            scan.decode_for(SCAN_TIME_MAX);
+        }
+        while !unread.is_empty() && scan.room() > 0 && self.has_time() {
+            let share = (scan.room() / unread.len()).max(1);
+            let wanted: Vec<_> =
+                unread.drain(..unread.len().min(scan.room()).min(FETCH_PARTITIONS_MAX)).collect();
+            let Some(fetched) = self.fetch(&wanted).await? else {
+                wanted.into_iter().rev().for_each(|range| unread.push_front(range));
+                break;
+            };
+            let is_empty = fetched.iter().all(|records| records.length == 0);
+            let partitions = ScannedPartition::all(wanted, fetched, share);
+            let work = ScanWork { scan, partitions }.run(self.call, &query.topic).await?;
+            scan = work.scan;
+            for ScannedPartition { range, .. } in work.partitions {
+                if self.is_unread(&range) && !is_empty { &mut unread } else { &mut done }
+                    .push_back(range);
+            }
+        }
+        let after = || unread.iter().chain(&done).copied();
+        let earlier =
+            |range: &UnreadRange| range.next - self.bounds[range.index as usize].log_start.0;
+        let later = |range: UnreadRange| range.at(range.next).remaining(&self.bounds);
+        let place = PagePlace {
+            start: ranges_text(ranges.iter().map(|range| range.at(range.next))),
+            end: ranges_text(after().map(|range| range.at(range.next))),
+            earlier: ranges.iter().map(earlier).fold(0, i64::saturating_add),
+            later: after().map(later).fold(0, i64::saturating_add),
+        };
+        let cursor = ranges_text(after());
+        Ok(scan.finish(cursor, self.remaining(unread.make_contiguous()), place))
+    }
+
+    /// `None`: the user has to pause for a quota.
+    async fn fetch(&self, ranges: &[UnreadRange]) -> ApiResult<Option<Vec<FetchedRecords>>> {
+        let Self { service, caller, query, .. } = self;
+        let max_bytes = (FETCH_BYTES_MAX / ranges.len()) as i32;
+        let wanted = ranges.iter().map(|&UnreadRange { index, next, .. }| {
+            (TopicKey::Name(&query.topic), WantedPartition { index, offset: next, max_bytes })
+        });
+        let options = FetchOptions {
+            max_bytes: FETCH_BYTES_MAX,
+            isolation: IsolationLevel::ReadCommitted,
+            ignores_refusals: true,
+            ..FetchOptions::default()
+        };
+        let mut channel = service.open_channel(caller);
+        let pending = service.fetch(caller, &mut channel, wanted, &options);
+        let fetched = pending.records(|_, outcome| match outcome {
+            FetchOutcome::Read { records, .. } => Ok(records),
+            FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => Err(ApiError::from(kind)),
+            FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => Err(Kind::WrongBroker.into()),
+        });
+        let fetched = fetched.await.map_err(|_| Kind::TimedOut)?;
+        let records: ApiResult<Vec<_>> =
+            fetched.topics.into_iter().flat_map(|topic| topic.partitions).collect();
+        Ok(fetched.pause.is_zero().then_some(records?))
+    }
 }
 
 /// A page, and the result of one fetch for it.
@@ -133,72 +355,4 @@ impl ScanWork {
             schemas.read_wanted(&call.registry()?.call(&caller), topic).await;
         }
     }
-}
-
-/// Retention may have passed a cursor, which then continues at the log start.
-fn parse_cursor(text: &str, bounds: &[PartitionBounds]) -> Option<RecordCursor> {
-    let mut seen = BTreeSet::new();
-    let positions = text.split('_').map(|position| {
-        let (index, offset) = position.split_once('.')?;
-        let (index, offset): (usize, i64) = (index.parse().ok()?, offset.parse().ok()?);
-        let bounds = bounds.get(index).filter(|bounds| offset <= bounds.high_watermark.0)?;
-        (seen.insert(index) && seen.len() <= CURSOR_PARTITIONS_MAX)
-            .then_some((index as i32, offset.max(bounds.log_start.0)))
-    });
-    positions.collect()
-}
-
-async fn first_cursor(
-    broker: (&Service, &Caller),
-    query: &RecordsQuery,
-    bounds: &[PartitionBounds],
-) -> ApiResult<RecordCursor> {
-    let all = (0..).zip(bounds.iter().copied());
-    let partitions: Vec<_> =
-        all.filter(|(index, _)| query.partition.is_none_or(|wanted| wanted == *index)).collect();
-    match partitions.len() {
-        0 => return Err(Kind::UnknownTopic.into()),
-        1..=CURSOR_PARTITIONS_MAX => {}
-        _ => {
-            return Err(ApiError::invalid(format!(
-                "this topic has more than {CURSOR_PARTITIONS_MAX} partitions; name one"
-            )));
-        }
-    }
-    let with_records =
-        partitions.iter().filter(|(_, one)| one.log_start < one.last_stable).count().max(1);
-    let at = query.at.map(|at| {
-        if query.from == SeekKind::Last { (at / with_records as u64).max(at.min(1)) } else { at }
-    });
-    let offsets = seek(broker, (&query.topic, &partitions), query.from.position(at)?).await?;
-    Ok(partitions.iter().map(|(index, _)| *index).zip(offsets).collect())
-}
-
-/// `None`: the user has to pause for a quota.
-async fn fetch(
-    (service, caller): (&Service, &Caller),
-    topic: &str,
-    positions: &[(i32, i64)],
-) -> ApiResult<Option<Vec<FetchedRecords>>> {
-    let max_bytes = (FETCH_BYTES_MAX / positions.len()) as i32;
-    let wanted = positions.iter().map(|&(index, offset)| {
-        (TopicKey::Name(topic), WantedPartition { index, offset, max_bytes })
-    });
-    let options = FetchOptions {
-        max_bytes: FETCH_BYTES_MAX,
-        isolation: IsolationLevel::ReadCommitted,
-        ignores_refusals: true,
-        ..FetchOptions::default()
-    };
-    let mut channel = service.open_channel(caller);
-    let fetched =
-        service.fetch(caller, &mut channel, wanted, &options).records(|_, outcome| match outcome {
-            FetchOutcome::Read { records, .. } => Ok(records),
-            FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => Err(ApiError::from(kind)),
-            FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => Err(Kind::WrongBroker.into()),
-        });
-    let fetched = fetched.await.map_err(|_| Kind::TimedOut)?;
-    let records: ApiResult<Vec<_>> =
-        fetched.topics.into_iter().flat_map(|topic| topic.partitions).collect();
-    Ok(fetched.pause.is_zero().then_some(records?))
 }

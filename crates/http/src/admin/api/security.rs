@@ -1,9 +1,12 @@
 //! Users, ACLs, quotas and open transactions.
 
+use std::collections::BTreeMap;
+
 use ottla_authorizer::AclFilter;
 use ottla_model::Principal;
 use ottla_sasl::limits::PRINCIPAL_BYTES_MAX;
 use ottla_service::RevokedAccess;
+use ottla_service::security::quotas::entities;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +36,8 @@ pub(super) struct AclDetail {
 pub(super) struct QuotaDetail {
     /// The clients that it is for, such as `user="alice" client-id=<default>`.
     entity: String,
+    /// The same by type; null stands for the default.
+    parts: BTreeMap<&'static str, Option<String>>,
     quota: &'static str,
     value: f64,
 }
@@ -78,11 +83,19 @@ pub(super) async fn list_quotas(
     query: ListQuery,
 ) -> ApiResult<ApiList<QuotaDetail>> {
     let (service, caller) = call.caller()?;
-    let quotas = service.list_quotas(&caller).await?.into_iter();
-    Ok(query
-        .page(quotas.map(|(entity, quota, value)| QuotaDetail { entity, quota, value }), |one| {
-            [&one.entity]
-        }))
+    let stored = service.stored_quotas(&caller).await?;
+    let rows = stored.quotas().flat_map(|(entity, quotas)| {
+        quotas.iter().map(move |(kind, value)| {
+            let texts = entities::parts(entity).map(|(kind, name)| match name {
+                Some(name) => format!("{kind}={name:?}"),
+                None => format!("{kind}=<default>"),
+            });
+            let parts = entities::parts(entity).map(|(kind, name)| (kind, name.map(str::to_owned)));
+            let entity = texts.collect::<Vec<_>>().join(" ");
+            QuotaDetail { entity, parts: parts.collect(), quota: kind.name(), value }
+        })
+    });
+    Ok(query.page(rows, |one| [&one.entity]))
 }
 
 pub(super) async fn list_transactions(

@@ -6,10 +6,10 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-use self::ApiRight::{ByAcl, Cluster, Login, Offsets, Open, Records, Session, User};
+use self::ApiRight::{ByAcl, Change, Cluster, Login, Open, Records, Session, User, Write};
 use super::{
-    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, records, reset, schemas,
-    security, topics,
+    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, produce, records, reset,
+    schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{self, Alter, Describe};
 
@@ -30,8 +30,10 @@ pub(super) enum ApiRight {
     ByAcl,
     /// The same, for a read of records.
     Records,
-    /// The same, for a change of offsets.
-    Offsets,
+    /// The same, for a change, which the service layer also audits.
+    Change,
+    /// The same, for a write of records.
+    Write,
 }
 
 /// The action of a login at the console in the audit log.
@@ -40,7 +42,10 @@ pub(super) const OPEN_SESSION: &str = "OpenSession";
 impl ApiRight {
     /// Whether an operation with this right has an entry in the audit log.
     pub const fn is_audited(self) -> bool {
-        matches!(self, Login | Session(_) | Cluster(Alter(_) | AdminRight::SuperUser(_)) | Offsets)
+        matches!(
+            self,
+            Login | Session(_) | Cluster(Alter(_) | AdminRight::SuperUser(_)) | Change | Write
+        )
     }
 }
 
@@ -111,10 +116,20 @@ operations! {
     "GET /v1/diagnostics", Cluster(Alter("ReadDiagnostics")) => cluster::get_diagnostics;
     /// Overrides the log filter of nodes for some time. Needs ALTER on the cluster.
     "PUT /v1/log-filter", Cluster(Alter("AlterLogFilter")) => cluster::set_log_filter;
+    /// The configs of this node's broker. Needs DESCRIBE_CONFIGS on the cluster.
+    "GET /v1/broker-configs", ByAcl => topics::get_broker_configs;
     /// The topics that the user may describe.
     "GET /v1/topics", ByAcl => topics::list_topics;
     /// A topic with its partitions. Needs DESCRIBE on it, and DESCRIBE_CONFIGS for its configs.
     "GET /v1/topic", ByAcl => topics::get_topic;
+    /// Creates a topic. Needs CREATE on it, or on the cluster.
+    "POST /v1/topic", Change => topic_changes::create_topic;
+    /// Changes configs of a topic, which needs ALTER_CONFIGS on it, and adds partitions, which needs ALTER.
+    "PUT /v1/topic", Change => topic_changes::alter_topic;
+    /// Deletes a topic with its records. Needs DELETE on it.
+    "DELETE /v1/topic", Change => topic_changes::delete_topic;
+    /// Stores one record. Needs WRITE on its topic.
+    "POST /v1/records", Write => produce::produce_record;
     /// Committed records of a topic. Needs READ on it.
     "GET /v1/records", Records => records::read_records;
     /// The subjects that the user may describe, each with its latest version.
@@ -127,16 +142,30 @@ operations! {
     "GET /v1/groups", ByAcl => groups::list_groups;
     /// A group with its members and offsets. Needs DESCRIBE on it.
     "GET /v1/group", ByAcl => groups::get_group;
+    /// Deletes a group without members, and its offsets. Needs DELETE on it.
+    "DELETE /v1/group", Change => groups::delete_group;
     /// The offsets that a reset would commit. It changes nothing. Needs DESCRIBE on the group.
     "GET /v1/offset-reset", ByAcl => reset::preview_reset;
     /// Commits offsets of a group without members. Needs READ on the group and on the topics.
-    "POST /v1/offset-reset", Offsets => reset::apply_reset;
+    "POST /v1/offset-reset", Change => reset::apply_reset;
     /// The users with a password. Needs DESCRIBE on the cluster.
     "GET /v1/users", ByAcl => security::list_users;
+    /// Creates a user with a password for both SCRAM mechanisms. Needs ALTER on the cluster.
+    "POST /v1/user", Change => security_changes::create_user;
+    /// Replaces the password of a user. Needs ALTER on the cluster.
+    "PUT /v1/user", Change => security_changes::alter_user;
+    /// Deletes the password of a user. Its ACLs and quotas stay. Needs ALTER on the cluster.
+    "DELETE /v1/user", Change => security_changes::delete_user;
     /// Ends the connections, sessions, delegation tokens and background work of a user. Needs ALTER on the cluster.
     "POST /v1/revocation", Cluster(Alter("RevokeUser")) => security::revoke_user;
     /// The ACLs. Needs DESCRIBE on the cluster.
     "GET /v1/acls", ByAcl => security::list_acls;
+    /// Creates an ACL. Needs ALTER on the cluster.
+    "POST /v1/acl", Change => security_changes::create_acl;
+    /// Deletes exactly one ACL. Needs ALTER on the cluster.
+    "DELETE /v1/acl", Change => security_changes::delete_acl;
+    /// Sets or removes one quota. Needs ALTER_CONFIGS on the cluster.
+    "PUT /v1/quota", Change => security_changes::alter_quota;
     /// The quotas. Needs DESCRIBE_CONFIGS on the cluster.
     "GET /v1/quotas", ByAcl => security::list_quotas;
     /// The open transactions that the user may describe, the oldest first.

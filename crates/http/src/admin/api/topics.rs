@@ -3,11 +3,13 @@
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::TopicFigures;
 use ottla_monitor::prices;
-use ottla_service::{ClientTopic, ConfigResource, ResourceKind};
+use ottla_service::configs::values::SOURCE_DEFAULT;
+use ottla_service::{ClientTopic, ConfigResource, DescribedConfig, ResourceKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::list::{ApiList, ListQuery, PageLimit};
+use super::table::NoFields;
 use super::{ApiCall, ApiResult};
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -49,6 +51,8 @@ pub(super) struct TopicQuery {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct TopicDetail {
     topic: TopicFigures,
+    /// No other topic has it, also none of the same name.
+    id: String,
     partitions: ApiList<PartitionDetail>,
     /// Null without the right to see them.
     configs: Option<Vec<ConfigDetail>>,
@@ -69,9 +73,35 @@ struct PartitionDetail {
 struct ConfigDetail {
     name: &'static str,
     value: String,
-    /// Whether the topic sets it.
+    /// Whether the topic sets it. For a broker: whether it is no default.
     is_own: bool,
+    /// The value without the own one, if a request can change it.
+    inherited: Option<String>,
     documentation: &'static str,
+}
+
+impl ConfigDetail {
+    fn new(is_own: bool, config: DescribedConfig) -> Self {
+        let DescribedConfig { name, value, inherited, documentation, .. } = config;
+        Self { name, value, is_own, inherited: inherited.map(|(value, _)| value), documentation }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct BrokerConfigList {
+    /// The broker's node id.
+    node: i32,
+    items: Vec<ConfigDetail>,
+}
+
+pub(super) async fn get_broker_configs(call: &ApiCall, _: NoFields) -> ApiResult<BrokerConfigList> {
+    let (service, caller) = call.caller()?;
+    let node = service.options().node_id.0;
+    let name = node.to_string();
+    let resource = ConfigResource { kind: ResourceKind::BROKER, name: &name };
+    let configs = service.read_configs(&caller, vec![resource]).await.describe(resource)?;
+    let items = configs.into_iter().map(|one| ConfigDetail::new(one.source != SOURCE_DEFAULT, one));
+    Ok(BrokerConfigList { node, items: items.collect() })
 }
 
 /// A topic that is younger than the last observation has no figures yet.
@@ -106,24 +136,21 @@ pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<To
     let bytes = partitions.iter().map(|(_, bytes)| bytes).sum();
     // The offsets of `__consumer_offsets` are times.
     let stored = partitions.iter().filter(|(_, bytes)| *bytes > 0);
+    let is_billed = observed.as_ref().is_some_and(|one| one.storage_dollars_per_month > 0.0);
     let figures = TopicFigures {
         bytes,
         records: stored
             .map(|(one, _)| one.high_watermark.0 - one.log_start.0)
             .fold(0, i64::saturating_add),
-        storage_dollars_per_month: prices::of_storage(bytes),
+        storage_dollars_per_month: if is_billed { prices::of_storage(bytes) } else { 0.0 },
         ..figures_of(observed.as_slice(), &topic)
     };
     let resource = ConfigResource { kind: ResourceKind::TOPIC, name };
     let configs =
         service.read_configs(&caller, vec![resource]).await.describe(resource).ok().map(|all| {
-            let details = all.into_iter().map(|one| ConfigDetail {
-                name: one.name,
-                is_own: topic.configs.contains_key(one.name),
-                value: one.value,
-                documentation: one.documentation,
-            });
-            details.collect()
+            let detail =
+                |one: DescribedConfig| ConfigDetail::new(topic.configs.contains_key(one.name), one);
+            all.into_iter().map(detail).collect()
         });
     let partitions = (0..).zip(partitions).map(|(partition, (bounds, bytes))| PartitionDetail {
         partition,
@@ -134,6 +161,7 @@ pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<To
     });
     Ok(TopicDetail {
         topic: figures,
+        id: topic.id.to_string(),
         partitions: ApiList::page(partitions, query.skip, query.limit),
         configs,
     })

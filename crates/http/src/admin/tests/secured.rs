@@ -307,6 +307,9 @@ async fn an_admin_port_without_logins_is_no_way_around_security_or_to_remote_cha
         (true, "GET /v1/records?topic=t", "", "set admin.authentication"),
         (false, "GET /v1/records?topic=t", "x-forwarded-for: 10.0.0.1\r\n", "no broker runs"),
         (false, "POST /v1/offset-reset", "x-forwarded-for: 10.0.0.1\r\n", "read-only"),
+        (false, "POST /v1/records", "x-forwarded-for: 10.0.0.1\r\n", "read-only"),
+        (false, "DELETE /v1/topic?topic=t", "x-real-ip: 10.0.0.1\r\n", "read-only"),
+        (true, "POST /v1/user", "", "set admin.authentication"),
         (false, "PUT /v1/log-filter", "forwarded: for=10.0.0.1\r\n", "read-only"),
         (false, "POST /v1/offset-reset", "", "invalid body"),
     ] {

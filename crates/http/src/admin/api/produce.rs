@@ -1,0 +1,138 @@
+//! The write of one record.
+//!
+//! The batch has no producer id, as in the REST API. So nothing is repeated after an unknown outcome: a person decides.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, ResourceType, Sequence};
+use ottla_service::records::Partitioner;
+use ottla_service::{
+    BatchRejection, FollowedRefusals, PartitionsOf, ProduceParams, ServiceErrorKind as Kind,
+    TopicKey,
+};
+use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_wire::fetched::FetchedRecord;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::table::integer;
+use super::{ApiCall, ApiError, ApiResult, only};
+
+/// The wait for the record's commit, within the time of an operation.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(6);
+
+const NO_PRODUCER: BatchProducer =
+    BatchProducer { id: ProducerId(-1), epoch: ProducerEpoch(-1), base_sequence: Sequence(-1) };
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TypedRecord {
+    /// An existing topic.
+    topic: String,
+    /// Not set: by the key's hash, as in the Java client, or any without a key.
+    #[serde(default, deserialize_with = "integer")]
+    partition: Option<i32>,
+    /// Stored as UTF-8.
+    key: Option<String>,
+    /// Stored as UTF-8. Null is a tombstone.
+    value: Option<String>,
+    /// In their order. A name may repeat.
+    #[serde(default)]
+    headers: Vec<TypedHeader>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct TypedHeader {
+    key: String,
+    value: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ProducedPlace {
+    partition: i32,
+    offset: i64,
+}
+
+impl TypedRecord {
+    fn content(&self) -> FetchedRecord<'_> {
+        let headers = self.headers.iter();
+        let headers = headers
+            .map(|header| (header.key.as_bytes(), header.value.as_deref().map(str::as_bytes)));
+        FetchedRecord {
+            key: self.key.as_deref().map(str::as_bytes),
+            value: self.value.as_deref().map(str::as_bytes),
+            headers: headers.collect(),
+            ..FetchedRecord::default()
+        }
+    }
+}
+
+/// The audit log has the topic, and nothing of the record.
+pub(super) async fn produce_record(
+    call: &ApiCall,
+    record: TypedRecord,
+) -> ApiResult<ProducedPlace> {
+    let entry = call.shared.gate.audit(call.request(), &call.user, "ProduceRecord");
+    let entry = entry.resource(ResourceType::Topic, &record.topic);
+    let result = store(call, &record).await;
+    entry.finish(&result.as_ref().map_err(|error| error.status));
+    result
+}
+
+async fn store(call: &ApiCall, record: &TypedRecord) -> ApiResult<ProducedPlace> {
+    let (service, caller) = call.caller()?;
+    // A typo creates no topic.
+    only(service.describe_topics(&caller, vec![TopicKey::Name(&record.topic)], false).await)?;
+    let (topic, batch_bytes_max) = service.topic_to_write(&caller, &record.topic).await?;
+    let content = record.content();
+    let partition = record.partition.unwrap_or_else(|| {
+        Partitioner::Java.partition(content.key, topic.partitions, service.random().u64() as u32)
+    });
+    let too_large = |limit: &str| ApiError::invalid(format!("the record exceeds {limit}"));
+    let mut builder = BatchBuilder::default();
+    if !builder.push(&content, batch_bytes_max) {
+        return Err(too_large(&format!("the topic's max.message.bytes of {batch_bytes_max}")));
+    }
+    let now = service.now();
+    let stamp = BatchStamp {
+        producer: NO_PRODUCER,
+        is_transactional: false,
+        base_time: now,
+        max_time: now,
+    };
+    let batch = builder.finish_stamped(stamp);
+    let buffer_bytes = batch.len();
+    let memory = service.reserve_produce(&caller, buffer_bytes).await;
+    let params = ProduceParams {
+        topics: vec![PartitionsOf::new(TopicKey::Id(topic.id), [(partition, batch)])],
+        acks: -1,
+        transactional_id: None,
+        adds_partitions: false,
+        follows: FollowedRefusals::Never,
+        timeout: WRITE_TIME_MAX,
+        arrival: Instant::now(),
+        allows_zstd: true,
+        buffer_bytes,
+        memory: Some(memory.map_err(|_| too_large("produce.budget_bytes"))?),
+    };
+    let channel = service.open_channel(&caller);
+    let outcomes = service.produce(&caller, &channel, params).await.outcomes().await;
+    let (_, outcome) = only(outcomes.into_iter().flatten().collect());
+    Ok(ProducedPlace { partition, offset: outcome.map_err(refusal)?.base_offset.0 })
+}
+
+fn refusal(rejection: BatchRejection) -> ApiError {
+    if let Some((_, reason)) = rejection.records.first() {
+        return ApiError::invalid(format!("the topic refuses the record: {reason}"));
+    }
+    match rejection.error.kind {
+        Kind::TimedOut => {
+            "the write has timed out; the record may or may not be stored".to_owned().into()
+        }
+        Kind::InvalidTopic => ApiError::new(StatusCode::CONFLICT, "this topic takes no records"),
+        _ => rejection.error.into(),
+    }
+}
