@@ -59,7 +59,8 @@ export async function prepare () {
   ottla('apply -f state.json')
   await Promise.all([admin, producer, consumer, payments].map(client => client.connect()))
   const value = number => `{"order":${number},"id":12345678901234567890}`
-  const orders = Array.from({ length: 120 }, (_, at) => ({ partition: 0, key: `key-${at}`, value: value(at) }))
+  const timestamp = String(Date.now() - 1000)
+  const orders = Array.from({ length: 120 }, (_, at) => ({ partition: 0, key: `key-${at}`, value: value(at), timestamp }))
   const odd = [{ partition: 1, key: MARKUP, value: MARKUP, headers: { [MARKUP]: MARKUP } }, { partition: 1, value: Buffer.from([0, 255, 16]) }]
   await producer.send({ topic: 'orders', messages: [...orders, ...odd] })
   await producer.send({ topic: 'wages', messages: [{ value: 'secret' }] })

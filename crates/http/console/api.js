@@ -21,18 +21,23 @@ export function forgetSession () {
   location.reload()
 }
 
-export function get (path, query = {}) {
-  return request('GET', `${path}?${new URLSearchParams(Object.entries(query).filter(([, value]) => value != null))}`)
-}
+/** A query string, without the parameters that are null. */
+export const query = parameters => new URLSearchParams(Object.entries(parameters).filter(([, value]) => value != null))
 
-/** An element with the children that `load` returns, renewed while it is on a visible page. `refresh` renews it now. */
+export const get = (path, parameters = {}) => request('GET', `${path}?${query(parameters)}`)
+
+/**
+ * An element with the children that `load` returns, renewed while it is on a visible page. `refresh` renews it now.
+ * A selection or a focused field in it delays the renewal.
+ */
 export function live (load) {
   const element = h('div.stack', { 'aria-busy': true }, h('p.empty', 'Loading…'))
   let [timer, latest] = [0, 0]
   const tick = () => {
     const isSelected = !getSelection().isCollapsed && element.contains(getSelection().anchorNode)
+    const isEdited = element.querySelector('input:focus, select:focus, textarea:focus')
     if (!element.isConnected) return
-    if (document.hidden || isSelected) timer = setTimeout(tick, 1000)
+    if (document.hidden || isSelected || isEdited) timer = setTimeout(tick, 1000)
     else element.refresh()
   }
   element.refresh = async () => {

@@ -5,7 +5,10 @@ import { sentence, visible } from './format.js'
 const present = children => children.flat(Infinity).filter(child => child || child === 0)
   .map(child => child instanceof Node ? child : visible(String(child)))
 
-/** An element from `tag.class.class`, its attributes and `on…` listeners if there are any, and its children. */
+/**
+ * An element from `tag.class.class`, its attributes and `on…` listeners if there are any, and its children.
+ * @returns {any}
+ */
 export function h (name, ...children) {
   const [tag, ...classes] = name.split('.')
   const isDrawn = ['svg', 'path'].includes(tag)
@@ -37,10 +40,15 @@ export const link = (page, query, text) => h('a', { href: `#/${page}?${new URLSe
 export const badge = (tone, text) => h(`span.badge.${tone}`, text)
 export const message = (tone, text) => h(`p.message.${tone}`, { role: tone === 'critical' ? 'alert' : 'status' }, sentence(text))
 export const failure = error => message([403, 409].includes(error.status) ? 'neutral' : 'critical', error.message)
-export const card = (title, ...children) => h('section.card', h('h2', title), children)
 export const heading = (title, ...more) => h('div.row.spread', h('h1', title), h('div.row', more))
 export const tiles = pairs => h('dl.tiles', pairs.map(([name, value]) => h('div', h('dt', name), h('dd', value))))
 export const select = options => h('select', options.map(([value, text]) => h('option', { value }, text)))
+
+/** A card. Its title may be an array, whose further elements stand at the right. */
+export function card (title, ...children) {
+  const [text, ...more] = [title].flat()
+  return h('section.card', more.length ? h('div.row.spread', h('h2', text), h('div.row', more)) : h('h2', text), children)
+}
 
 let fields = 0
 

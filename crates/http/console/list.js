@@ -14,13 +14,13 @@ export function pager (query, total, refresh) {
 }
 
 /**
- * A card with the list at a path of the API.
+ * A card with the list at a path of the API. `fixed` has further parameters. Its `refresh` renews it now.
  * @param {string} path
  * @param {unknown[]} columns
- * @param {{ title?: string, cli?: string, empty?: string, sort?: string, limit?: number }} options
+ * @param {{ title?: string, cli?: string, empty?: string, sort?: string, limit?: number, fixed?: object, button?: Element }} options
  */
-export function list (path, columns, { title, cli, empty, sort, limit = 50 }) {
-  const query = { search: '', skip: 0, limit, sort }
+export function list (path, columns, { title, cli, empty, sort, limit = 50, fixed, button }) {
+  const query = { search: '', skip: 0, limit, sort, ...fixed }
   const change = changes => {
     Object.assign(query, changes, { skip: 0 })
     body.refresh()
@@ -36,5 +36,6 @@ export function list (path, columns, { title, cli, empty, sort, limit = 50 }) {
     typing = setTimeout(() => change({ search: target.value.trim() }), 200)
   }
   const search = h('input', { type: 'search', placeholder: 'Search', 'aria-label': `Search ${path}`, oninput })
-  return h('section.card', h('div.row.spread', title && h('h2', title), h('div.row', cli && command(cli), search)), body)
+  const card = h('section.card', h('div.row.spread', title && h('h2', title), h('div.row', cli && command(cli), search, button)), body)
+  return Object.assign(card, { refresh: body.refresh })
 }

@@ -4,6 +4,7 @@ import { forgetSession, get, request } from './api.js'
 import { fill, h, message } from './dom.js'
 import { sentence } from './format.js'
 import { brand, finishOidc, loginPage } from './login.js'
+import { brokers } from './pages/brokers.js'
 import { clients } from './pages/clients.js'
 import { groups } from './pages/groups.js'
 import { overview } from './pages/overview.js'
@@ -13,7 +14,7 @@ import { security } from './pages/security.js'
 import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 
-const PAGES = new Map(Object.entries({ overview, topics, records, schemas, groups, clients, storage, security }))
+const PAGES = new Map(Object.entries({ overview, topics, records, schemas, groups, clients, brokers, storage, security }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]
@@ -34,6 +35,7 @@ function switchTheme () {
 
 async function enter () {
   const { user, readOnly } = await get('session')
+  root.readOnly = readOnly
   const logOut = () => request('DELETE', 'session').finally(forgetSession)
   const account = h('div.account',
     h('p.muted', user === 'User:ANONYMOUS' ? 'No login' : user.replace(/^User:/, ''), readOnly && ', read-only'),
@@ -58,7 +60,7 @@ addEventListener('hashchange', () => {
   scrollTo(0, 0)
 })
 addEventListener('keydown', event => {
-  if (event.key !== '/' || event.target.matches('input, select')) return
+  if (event.key !== '/' || event.target.matches('input, select, textarea, dialog *')) return
   event.preventDefault()
   main.querySelector('[type=search]')?.focus()
 })

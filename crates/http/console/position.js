@@ -3,14 +3,15 @@
 import { field, h, select } from './dom.js'
 
 /** Its fields, and `read`, which returns the API's kind and `at`, and the same position for the CLI. */
-export function position (label, kinds) {
+export function position (label, kinds, { kind: firstKind, at: firstAt, labels = ['Offset', 'Time (UTC)'] } = {}) {
   const kind = select([...kinds, ['offset', 'Offset'], ['time', 'Time']])
-  const now = new Date().toJSON().slice(0, 19)
+  if ([...kind.options].some(option => option.value === firstKind)) kind.value = firstKind
+  const time = (firstKind === 'time' && new Date(Number(firstAt)).toJSON()) || new Date().toJSON()
   const inputs = {
-    offset: h('input', { type: 'number', min: 0, value: 0, required: true }),
-    time: h('input', { type: 'datetime-local', step: 1, min: '1970-01-01T00:00', value: now, required: true })
+    offset: h('input', { type: 'number', min: 0, value: firstKind === 'offset' ? firstAt : 0, required: true }),
+    time: h('input', { type: 'datetime-local', step: 1, min: '1970-01-01T00:00', value: time.slice(0, 19), required: true })
   }
-  const fields = [field(label, kind), field('Offset', inputs.offset), field('Time (UTC)', inputs.time)]
+  const fields = [field(label, kind), field(labels[0], inputs.offset), field(labels[1], inputs.time)]
   const update = () => {
     for (const [name, input] of Object.entries(inputs)) input.disabled = input.parentNode.hidden = kind.value !== name
   }

@@ -22,7 +22,39 @@ use super::workload::client_config;
 async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console")?;
-    let mut cluster = Cluster::new(&scratch, 1, &["a", "b"], None)?
+    let cluster = run_in_chromium(&scratch, "console.test.js").await?;
+    cluster.brokers[0].until_logged(&["ResetOffsets", "billing"]).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_console_agrees_with_the_commands_and_audits_its_changes() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "chromium", "console", "node");
+    let scratch = Scratch::new("console-work")?;
+    let cluster = run_in_chromium(&scratch, "daily-work.test.js").await?;
+    let broker = &cluster.brokers[0];
+    for [action, name] in [
+        ["CreateTopics", "refunds"],
+        ["IncrementalAlterConfigs", "refunds"],
+        ["ProduceRecord", "refunds"],
+        ["DeleteGroups", "auditors"],
+        ["DeleteTopics", "refunds"],
+        ["AlterUserScramCredentials", "erin"],
+        ["DeleteAcls", "erin"],
+        ["AlterClientQuotas", "erin"],
+    ] {
+        broker.until_logged(&[action, name]).await?;
+    }
+    let log = broker.output();
+    ensure!(!log.contains("-of-erin") && !log.contains("content-of-a-record"));
+    scratch.done();
+    Ok(())
+}
+
+/// Runs a file of `tests/console` against a secured cluster, and returns that.
+async fn run_in_chromium(scratch: &Scratch, file: &str) -> Result<Cluster> {
+    let mut cluster = Cluster::new(scratch, 1, &["a", "b"], None)?
         .with_http()?
         .env("OTTLA__MONITORING__INTERVAL", "1s")
         .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
@@ -36,7 +68,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
         .map(|one| format!("http://127.0.0.1:{}/", one.admin_port()))
         .collect();
     let provider =
-        OidcProvider::start_with_console(&scratch, Duration::from_secs(600), &urls[0]).await?;
+        OidcProvider::start_with_console(scratch, Duration::from_secs(600), &urls[0]).await?;
     let with_oidc = |node| {
         provider
             .configure(node)
@@ -47,7 +79,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
     cluster.start().await?;
     cluster.brokers[0].until_logged(&["Console", &urls[0]]).await?;
     let mut tests = Command::new(tool("node/runtime/bin/node")?);
-    tests.arg(root().join("tests/console/console.test.js")).current_dir(scratch.path());
+    tests.arg(root().join("tests/console").join(file)).current_dir(scratch.path());
     tests.envs([
         ("OTTLA_BOOTSTRAP", &*cluster.bootstrap()),
         ("OTTLA_USER", ADMIN),
@@ -65,9 +97,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
         std::env::join_paths([tool("console/node_modules")?, tool("node/node_modules")?])?,
     );
     println!("{}", run(tests, 5 * SOON).await?);
-    cluster.brokers[0].until_logged(&["ResetOffsets", "billing"]).await?;
-    scratch.done();
-    Ok(())
+    Ok(cluster)
 }
 
 #[tokio::test]
@@ -87,7 +117,7 @@ async fn the_api_conforms_to_its_description() -> Result<()> {
         .post("/subjects/orders-value/versions", &json!({"schema": "\"int\""}))
         .await?
         .json(200)?;
-    let script = "unset OTTLA_ADMIN; ottla topic create orders --partitions 2; seq 20 | ottla topic produce orders
+    let script = "unset OTTLA_ADMIN; ottla topic create spare; ottla topic create orders --partitions 2; seq 20 | ottla topic produce orders
         printf '\\0\\0\\0\\0\\1\\2' | ottla topic produce orders --raw
         ottla group reset-offsets billing --topic orders --to 0 --create --yes
         echo secret | ottla user create alice --new-password-file -
@@ -148,6 +178,8 @@ async fn pages_have_each_committed_record_once_and_no_other() -> Result<()> {
         (&format!("from=time&at={}", base + 251), 50),
         ("partition=1&from=offset&at=2", 10),
         ("from=end", 0),
+        (&format!("limit=7&from=time&at={}&until=time&untilAt={}", base + 11, base + 41), 30),
+        ("limit=7&from=last&at=30", 30),
     ] {
         let (mut cursor, mut times) = (String::new(), BTreeSet::new());
         for pages in 0.. {
@@ -173,6 +205,8 @@ async fn pages_have_each_committed_record_once_and_no_other() -> Result<()> {
             }
         }
         ensure!(times.len() == count, "{query}: {times:?}");
+        let is_newest = times.first() == Some(&(base + 271));
+        ensure!(is_newest || !query.contains("last"), "{query}: {times:?}");
     }
     scratch.done();
     Ok(())

@@ -1,8 +1,9 @@
 // All groups, and one group.
 
-import { get, live } from '../api.js'
-import { badge, card, command, fill, h, heading, link, table, tiles } from '../dom.js'
-import { argument, count, duration } from '../format.js'
+import { get, live, query as queryText, request } from '../api.js'
+import { action, dialog, notify } from '../dialog.js'
+import { badge, card, command, failure, fill, h, heading, link, message, table, tiles } from '../dom.js'
+import { argument, count, counted, duration } from '../format.js'
 import { list, pager } from '../list.js'
 import { plot } from '../plot.js'
 import { resetCard } from './reset.js'
@@ -16,20 +17,41 @@ const named = id => id.trim() ? id : JSON.stringify(id)
 
 export const groups = ({ group }) => group === undefined ? allGroups() : oneGroup(group)
 
-function state ({ isStalled, members }) {
-  if (isStalled) return badge('warning', 'stalled')
-  return members ? badge('healthy', 'active') : badge('neutral', 'no members')
-}
+const STATE_TONES = { Stable: 'healthy', Empty: 'neutral', Dead: 'neutral' }
+
+const stateBadge = state => state ? badge(STATE_TONES[state] ?? 'warning', state) : badge('neutral', 'unknown')
+
+/** The console knows a lower bound, which costs no read of the store. `ottla group lag` reads the record. */
+const age = seconds => seconds ? `≥ ${duration(seconds)}` : duration(0)
+
+export const groupList = options => list('groups', [
+  ['Group', ({ id }) => link('groups', { group: id }, named(id))],
+  ['State', group => [stateBadge(group.state), group.isStalled && [' ', badge('warning', 'stalled')]]],
+  ['Protocol', group => group.protocol ?? '–'],
+  ['>Members', group => count(group.members)],
+  ...options.fixed ? [] : [['>Topics', group => count(group.topics)]],
+  ['>Lag in records', group => count(group.lag)],
+  ['>Lag in time', group => age(group.lagSeconds)]
+], options)
 
 function allGroups () {
-  return [heading('Groups', command('ottla group list')), list('groups', [
-    ['Group', ({ id }) => link('groups', { group: id }, named(id))],
-    ['State', state],
-    ['>Members', group => count(group.members)],
-    ['>Topics', group => count(group.topics)],
-    ['>Lag in records', group => count(group.lag)],
-    ['>Lag in time', group => duration(group.lagSeconds)]
-  ], { empty: 'There is no group that you may see. A new one appears within seconds.' })]
+  const empty = 'There is no group that you may see. A new one appears within seconds.'
+  return [heading('Groups', command('ottla group list'), command('ottla group lag')), groupList({ empty })]
+}
+
+async function deleteDialog (id) {
+  const { topics, offsets, members } = await get('group', { group: id, limit: 1 })
+  const submit = async () => {
+    await request('DELETE', `group?${queryText({ group: id })}`)
+    notify(`deleted ${named(id)}`)
+    location.hash = '#/groups'
+  }
+  const content = [
+    h('p', `This deletes the group with ${counted(offsets.total, 'offset')} in ${counted(topics.length, 'topic')}. Its consumers would then begin as new ones do, and skip or repeat records.`),
+    members.length > 0 && message('warning', 'the group has members; stop its consumers first'),
+    command(`ottla group delete ${argument(id)}`)
+  ]
+  return dialog(`Delete ${named(id)}?`, content, { button: 'Delete', submit, isDestructive: true })
 }
 
 /** The topics, and the partitions of each, that a member's row shows. The group's leader chooses how many there are. */
@@ -45,10 +67,17 @@ function assigned (topics) {
 function oneGroup (id) {
   const [query, memberPage, reset] = [{ group: id, skip: 0, limit: 25 }, { skip: 0, limit: 25 }, h('div.stack')]
   const body = live(async () => {
-    const { protocol, lag, lagSeconds, topics, members, offsets, history } = await get('group', query)
-    if (topics.length && !reset.firstChild) fill(reset, resetCard(id, topics, body.refresh))
+    const { protocol, state, coordinator, lag, lagSeconds, topics, members, offsets, history } = await get('group', query)
+    if (topics.length && !reset.firstChild) fill(reset, resetCard(id, topics, body.refresh, protocol === 'share'))
     return [
-      tiles([['Lag in records', count(lag)], ['Lag in time', duration(lagSeconds)], ['Members', count(members.length)], ['Protocol', protocol]]),
+      tiles([
+        ['State', stateBadge(state)],
+        ['Lag in records', count(lag)],
+        ['Lag in time', age(lagSeconds)],
+        ['Members', count(members.length)],
+        ['Protocol', protocol],
+        ['Coordinator', coordinator === null ? '–' : `Broker ${coordinator}`]
+      ]),
       h('div.grid',
         plot('Lag in records', history, count, { 'all partitions': point => point.lag }),
         plot('Lag in time', history, duration, { 'oldest unread record': point => point.lagSeconds })),
@@ -59,16 +88,18 @@ function oneGroup (id) {
         ['Partitions', member => assigned(Object.entries(member.assignment))]
       ], members.slice(memberPage.skip, memberPage.skip + memberPage.limit), { empty: 'No members.' }),
       pager(memberPage, members.length, body.refresh)),
-      card('Offsets', table([
+      card(['Offsets', offsets.total > 0 && command(`ottla group lag ${argument(id)}`)], table([
         ['Topic', one => topicLink(one.topic)],
         ['>Partition', one => one.partition],
-        [protocol === 'share' ? '>Start offset' : '>Committed', one => count(one.committed)],
+        [protocol === 'share' ? '>Start offset' : '>Committed', one => link('records', { topic: one.topic, partition: one.partition, from: 'offset', at: one.committed }, count(one.committed))],
         ['>High watermark', one => count(one.highWatermark)],
         ['>Lag in records', one => count(one.lag)],
-        ['>Lag in time', one => duration(one.lagSeconds)],
+        ['>Lag in time', one => age(one.lagSeconds)],
         ...protocol === 'share' ? DELIVERY_COLUMNS : []
       ], offsets.items, { empty: 'No committed offsets.' }), pager(query, offsets.total, body.refresh))
     ]
   })
-  return [heading(named(id), command(`ottla group describe ${argument(id)}`)), body, reset]
+  const problem = h('div.stack')
+  const deletion = action('Delete group', () => deleteDialog(id).catch(error => fill(problem, failure(error))), '.risky')
+  return [heading(named(id), command(`ottla group describe ${argument(id)}`), deletion), problem, body, reset]
 }

@@ -38,12 +38,12 @@ async function traffic () {
       ['Fetched', rate(now.fetchedBytesPerSecond)],
       ['Records per second', count(now.recordsPerSecond)],
       ['Produce latency, p99', now.p99Seconds.total ? duration(now.p99Seconds.total) : '–'],
-      ['Cost per month on S3', dollars(cost(now))]
+      now.hasLocalStore ? ['Object store', 'A directory'] : ['Per month at current rates', dollars(cost(now))]
     ]),
     h('div.grid',
       plot('Throughput', points, rate, { produced: point => point.producedBytesPerSecond, fetched: point => point.fetchedBytesPerSecond }),
       plot('Latency by stage, p99', points, duration, parts('p99Seconds', ['total', 'buffer', 'upload', 'commit', 'order'])),
-      plot('Cost per month on S3', points, dollars, { total: cost, ...parts('dollarsPerMonth', ['put', 'get', 'cross-zone', 'storage']) }))
+      !now.hasLocalStore && plot('Cost per month at current rates on S3', points, dollars, { total: cost, ...parts('dollarsPerMonth', ['put', 'get', 'cross-zone', 'storage']) }))
   ]
 }
 

@@ -13,7 +13,7 @@ function effect ({ from, to }) {
   return to > from ? `skips ${count(to - from)}` : `reads ${count(from - to)} again`
 }
 
-export function resetCard (group, topics, onApplied) {
+export function resetCard (group, topics, onApplied, isShared) {
   const topic = select(topics.map(name => [name, name]))
   const partition = h('input', { type: 'number', min: 0, placeholder: 'all' })
   const [to, outcome] = [position('To', [['start', 'Oldest'], ['end', 'End']]), h('div.stack')]
@@ -41,6 +41,7 @@ export function resetCard (group, topics, onApplied) {
         ['>Effect', effect]
       ], offsets.slice(0, ROWS_MAX)),
       h('p', `In ${counted(offsets.length, 'partition')} of ${query.topic}, the group would skip ${counted(moved(1), 'record')} and read ${count(moved(-1))} again.`),
+      isShared && message('warning', 'a share group forgets its acknowledgements: every record from the new offset on is delivered again, also an accepted one. Pending dead letters are dropped.'),
       refusal && message('warning', refusal),
       h('div.row.spread',
         command(`ottla group reset-offsets --topic=${selection} --to ${cli} ${argument(group)}`),

@@ -1,7 +1,7 @@
 // Objects, merges and cost.
 
 import { get, live } from '../api.js'
-import { bar, card, command, h, heading, table, tiles } from '../dom.js'
+import { bar, card, command, fill, h, heading, table, tiles } from '../dom.js'
 import { bytes, count, dollars, duration, rate, sum } from '../format.js'
 import { list } from '../list.js'
 import { plot } from '../plot.js'
@@ -10,23 +10,41 @@ import { topicLink } from './topics.js'
 const LEVELS = { 0: 'Level 0, as written', condemned: 'Awaiting deletion' }
 const ITEMS = { put: 'PUT requests', get: 'GET requests', list: 'LIST requests', storage: 'Stored bytes', 'cross-zone': 'Traffic across zones' }
 
-export const storage = () => [heading('Storage', command('ottla merge status')), live(objects), list('topics', [
+export function storage () {
+  const byTopic = h('div.stack')
+  // The list has a search field, so it is made once.
+  const showTopics = hasLocalStore => byTopic.firstChild || fill(byTopic, topicList(hasLocalStore))
+  return [heading('Storage', command('ottla object ls')), live(() => objects(showTopics)), byTopic]
+}
+
+const topicList = hasLocalStore => list('topics', [
   ['Topic', topic => topicLink(topic.name)],
   ['>Produced', topic => rate(topic.producedBytesPerSecond)],
   ['>Size', topic => bytes(topic.bytes)],
-  ['>Storage per month', topic => dollars(topic.storageDollarsPerMonth)]
-], { title: 'Cost by topic', cli: 'ottla cluster cost', sort: 'bytes', limit: 10, empty: 'There is no topic that you may see.' })]
+  ...hasLocalStore ? [] : [['>Storage per month', topic => dollars(topic.storageDollarsPerMonth)]]
+], { title: hasLocalStore ? 'Size by topic' : 'Cost by topic', cli: !hasLocalStore && 'ottla cluster cost', sort: 'bytes', limit: 10, empty: 'There is no topic that you may see.' })
 
-async function objects () {
-  const [{ levels, backlogBytes, backlogSeconds, dollarsPerMonth }, history] = await Promise.all([get('storage'), get('history')])
-  const [size, cost] = [sum(levels.map(level => level.bytes)), sum(Object.values(dollarsPerMonth))]
+function costCard (dollarsPerMonth) {
+  const cost = sum(Object.values(dollarsPerMonth))
+  return card('Cost per month at current rates', table([
+    ['Item', ([item]) => ITEMS[item] ?? item],
+    ['Share', ([, amount]) => bar(amount / cost)],
+    ['>Cost', ([, amount]) => dollars(amount)]
+  ], Object.entries(dollarsPerMonth).sort((one, other) => other[1] - one[1])),
+  h('p.muted', "The last half minute, extended to 30 days at S3's list prices. A burst of writes shows as a whole month of them."))
+}
+
+async function objects (showTopics) {
+  const [{ levels, backlogBytes, backlogSeconds, dollarsPerMonth, hasLocalStore }, history] = await Promise.all([get('storage'), get('history')])
+  const size = sum(levels.map(level => level.bytes))
+  showTopics(hasLocalStore)
   return [
     tiles([
       ['Stored', bytes(size)],
       ['Objects', count(sum(levels.map(level => level.objects)))],
       ['Merge backlog', bytes(backlogBytes)],
       ['Age of the backlog', duration(backlogSeconds)],
-      ['Cost per month on S3', dollars(cost)]
+      hasLocalStore ? ['Object store', 'A directory'] : ['Per month at current rates', dollars(sum(Object.values(dollarsPerMonth)))]
     ]),
     card('Objects by level', table([
       ['Level', ({ level }) => LEVELS[level] ?? `Level ${level}`],
@@ -38,10 +56,6 @@ async function objects () {
     ], levels.filter(level => level.objects), { empty: 'No objects.' })),
     h('div.grid',
       plot('Merge backlog', history.items, bytes, { 'not merged yet': point => point.backlogBytes }),
-      card('Cost per month at list prices', table([
-        ['Item', ([item]) => ITEMS[item] ?? item],
-        ['Share', ([, amount]) => bar(amount / cost)],
-        ['>Cost', ([, amount]) => dollars(amount)]
-      ], Object.entries(dollarsPerMonth).sort((one, other) => other[1] - one[1]))))
+      hasLocalStore ? card('Cost', h('p.empty', 'The object store is a directory, so no cloud bills its requests or bytes.')) : costCard(dollarsPerMonth))
   ]
 }

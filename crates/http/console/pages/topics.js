@@ -1,16 +1,24 @@
 // All topics, and one topic.
 
 import { get, live } from '../api.js'
-import { badge, card, command, h, heading, link, message, table, tiles } from '../dom.js'
+import { action } from '../dialog.js'
+import { card, command, failure, fill, h, heading, link, message, table, tiles } from '../dom.js'
 import { argument, bytes, count, rate } from '../format.js'
 import { list, pager } from '../list.js'
+import { configTable } from './configs.js'
+import { groupList } from './groups.js'
+import { produceDialog } from './produce.js'
+import { configDialog, createDialog, deleteDialog, growDialog } from './topic-forms.js'
+
+/** The configs that a topic's page shows before a person asks for all, as `ottla topic describe` does. */
+const ALWAYS_SHOWN = ['cleanup.policy', 'retention.ms', 'retention.bytes']
 
 export const topicLink = topic => link('topics', { topic }, topic)
 
 export const topics = ({ topic }) => topic ? oneTopic(topic) : allTopics()
 
 function allTopics () {
-  return [heading('Topics', command('ottla topic list')), list('topics', [
+  return [heading('Topics', command('ottla topic list'), action('Create topic', createDialog, '.primary')), list('topics', [
     ['Topic', topic => topicLink(topic.name), 'name'],
     ['>Partitions', topic => count(topic.partitions)],
     ['>Records', topic => count(topic.records)],
@@ -22,9 +30,17 @@ function allTopics () {
 }
 
 function oneTopic (name) {
-  const query = { topic: name, skip: 0, limit: 50 }
+  const query = { topic: name, skip: 0, limit: 25 }
+  const problem = h('div.stack')
+  let showsAll = false
+  const toggle = () => {
+    showsAll = !showsAll
+    body.refresh()
+  }
+  const edit = config => action('Edit', () => configDialog(name, config).then(body.refresh), '.plain', `Edit ${config.name}`)
   const body = live(async () => {
     const { topic, partitions, configs } = await get('topic', query)
+    const shown = configs?.filter(config => showsAll || config.isOwn || ALWAYS_SHOWN.includes(config.name))
     return [
       tiles([
         ['Size', bytes(topic.bytes)],
@@ -33,21 +49,25 @@ function oneTopic (name) {
         ['Produced', rate(topic.producedBytesPerSecond)],
         ['Fetched', rate(topic.fetchedBytesPerSecond)]
       ]),
-      card('Partitions', table([
+      card(['Configs', configs && h('button', { onclick: toggle }, showsAll ? 'Show fewer' : `Show all ${configs.length}`)],
+        configs ? configTable(shown.toSorted((one, other) => other.isOwn - one.isOwn), 'None.', edit) : message('neutral', 'you need DESCRIBE_CONFIGS on this topic')),
+      card(['Partitions', action('Add partitions', () => growDialog(name, topic.partitions).then(body.refresh))], table([
         ['Partition', ({ partition }) => link('records', { topic: name, partition }, partition)],
         ['>Log start', one => count(one.logStart)],
         ['>Last stable', one => count(one.lastStable)],
         ['>High watermark', one => count(one.highWatermark)],
         ['>Size', one => bytes(one.bytes)]
-      ], partitions.items), pager(query, partitions.total, body.refresh)),
-      card('Configs', configs ? configTable(configs) : message('neutral', 'you need DESCRIBE_CONFIGS on this topic'))
+      ], partitions.items), pager(query, partitions.total, body.refresh))
     ]
   })
-  return [heading(name, link('records', { topic: name }, 'Browse records'), command(`ottla topic describe ${argument(name)}`)), body]
+  const buttons = [
+    action('Produce', () => produceDialog(name).then(body.refresh)),
+    action('Delete topic', () => deleteDialog(name).catch(error => fill(problem, failure(error))), '.risky')
+  ]
+  return [
+    heading(name, link('records', { topic: name }, 'Browse records'), command(`ottla topic describe ${argument(name)}`), buttons),
+    problem,
+    body,
+    groupList({ title: 'Groups', cli: 'ottla group lag', fixed: { topic: name }, limit: 10, empty: 'No group that you may see has offsets in this topic.' })
+  ]
 }
-
-const configTable = configs => table([
-  ['Name', config => h('code', config.name)],
-  ['Value', config => [h('code', config.value), config.isOwn && [' ', badge('notice', 'set')]]],
-  ['Meaning', config => h('span.muted', config.documentation.replaceAll('`', ''))]
-], configs.toSorted((one, other) => other.isOwn - one.isOwn))
