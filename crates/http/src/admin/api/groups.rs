@@ -45,7 +45,7 @@ pub(super) struct GroupsQuery {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct GroupRemoval {
+pub(super) struct GroupToDelete {
     /// The group's id.
     group: String,
 }
@@ -225,7 +225,7 @@ async fn state_of(
     timeout(STATE_TIME_MAX, Box::pin(asked)).await.ok()?
 }
 
-pub(super) async fn delete_group(call: &ApiCall, removal: GroupRemoval) -> ApiResult<NoFields> {
+pub(super) async fn delete_group(call: &ApiCall, removal: GroupToDelete) -> ApiResult<NoFields> {
     let (service, caller) = call.caller()?;
     only(service.groups(&caller).delete_groups(vec![ClientName::from(&*removal.group)]).await)?;
     Ok(NoFields {})
