@@ -1,6 +1,8 @@
 # The image of the one binary: docker build -f deploy/Dockerfile -t ottla .
 # `make dist` builds the same image without Docker, and reads its configuration from the last stage.
 FROM rust:1.95-bookworm AS build
+# The image's own compiler. rust-toolchain.toml would make rustup download the newest one.
+ENV RUSTUP_TOOLCHAIN=$RUST_VERSION
 WORKDIR /ottla
 COPY . .
 # The context has no .git: --build-arg OTTLA_COMMIT=$(git rev-parse --short HEAD)

@@ -12,9 +12,8 @@ name: ottla
 
 x-node: &node
   image: ottla:latest
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  # controller-1 builds the image for all nodes. Several builds of one tag would race.
+  pull_policy: never
   command: [server]
   restart: unless-stopped
   # The node sizes its buffers and caches for this limit.
@@ -53,6 +52,10 @@ x-broker: &broker
 services:
   controller-1:
     <<: *node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
+    pull_policy: build
     environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "1", OTTLA__NODE__ZONE: a}
     volumes: ["controller-1:/ottla-data"]
   controller-2:

@@ -38,6 +38,13 @@ def write(path: Path, content: bytes, mode: int = 0o644) -> None:
     path.chmod(mode)
 
 
+def copy_files(source: Path, target: Path) -> None:
+    """The copies' modes do not depend on those of the checkout."""
+    for path in source.rglob("*"):
+        if path.is_file():
+            write(target / path.relative_to(source), path.read_bytes())
+
+
 def digest(content: bytes) -> str:
     return "sha256:" + hashlib.sha256(content).hexdigest()
 
@@ -73,13 +80,18 @@ def split_symbols(built: Path, binary: Path, symbols: Path) -> None:
 
 
 def add_documents(prefix: Path) -> None:
-    """Adds the licence, completions and man pages to a tree with bin/ottla."""
+    """Adds the licence, completions, man pages, the manual, alert rules and dashboards to a tree with bin/ottla."""
     binary, share = prefix / "bin/ottla", prefix / "share"
     write(share / "doc/ottla/copyright", (ROOT / "LICENSE").read_bytes())
     for shell, path in COMPLETIONS.items():
         write(share / path, run(binary, "completions", shell).encode())
     (share / "man/man1").mkdir(parents=True)
     run(binary, "docs", "--man", share / "man/man1")
+    # Not in share/doc, which minimal systems exclude. The runbooks link to the rest of the manual.
+    monitoring = ROOT / "deploy/helm/ottla/files"
+    copy_files(ROOT / "docs", share / "ottla/docs")
+    copy_files(monitoring / "dashboards", share / "ottla/dashboards")
+    write(share / "ottla/alerts.yaml", (monitoring / "alerts.yaml").read_bytes())
 
 
 def debian_package(prefix: Path, tree: Path, version: str, architecture: str, package: Path) -> None:
@@ -197,6 +209,7 @@ def write_all(built: Path, work: Path, out: Path) -> None:
     write(out / f"{name}.tar.gz", compressed(tar(prefix, f"{name}/")))
     write(out / f"{name}.oci.tar", image(prefix / "bin/ottla", work / "image", version, architecture))
     shutil.copytree(ROOT / "deploy/helm/ottla", work / "chart", ignore=shutil.ignore_patterns("ci"))
+    write(work / "chart/files/runbooks.md", (ROOT / "docs/operations/runbooks.md").read_bytes())
     write(out / f"ottla-{version}.tgz", compressed(tar(work / "chart", "ottla/")))
     write(out / f"ottla-{version}.cdx.json", sbom(version))
     sums = [f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in sorted(out.iterdir())]

@@ -23,6 +23,8 @@ for package in "libc6:$(dpkg --print-architecture)" ca-certificates; do
   install -D -m 644 -t "$root/usr/share/doc/${package%:*}" "/usr/share/doc/${package%:*}/copyright"
 done
 install -D -m 644 "$here/../../LICENSE" "$root/usr/share/doc/ottla/copyright"
+install -D -m 644 -t "$root/usr/share/ottla" "$here/../monitoring/alerts.yaml"
+install -D -m 644 -t "$root/usr/share/ottla/docs/operations" "$here/../../docs/operations/runbooks.md"
 install -D -m 644 "$here/image.toml" "$root/etc/ottla/image.toml"
 printf 'root:x:0:0::/:\nottla:x:65532:65532::/tmp:\n' >"$root/etc/passwd"
 printf 'root:x:0:\nottla:x:65532:\n' >"$root/etc/group"

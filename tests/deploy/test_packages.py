@@ -5,6 +5,7 @@ import hashlib
 import io
 import json
 import os
+import re
 import shlex
 import subprocess
 import tarfile
@@ -113,6 +114,42 @@ curl -fsS 192.0.2.1:8082/topics | grep greetings
 $ottla cluster test --bootstrap 192.0.2.1:9092
 {STOP}"""
     assert "localhost:9092" in isolated(script, tmp_path)
+
+
+def test_every_package_has_the_runbooks_and_the_alert_rules(tmp_path):
+    for folder in ["tarball", "chart", "image"]:
+        (tmp_path / folder).mkdir()
+    run("tar", "-xzf", packaged("*.tar.gz"), "--strip-components=1", cwd=tmp_path / "tarball")
+    run("tar", "-xzf", packaged("*.tgz"), "--strip-components=1", cwd=tmp_path / "chart")
+    run("dpkg-deb", "--extract", packaged("*.deb"), tmp_path / "debian")
+    (tmp_path / "layer.tar").write_bytes(image()[1])
+    run("tar", "-xf", "../layer.tar", "usr/share/ottla", cwd=tmp_path / "image")
+    manual = "docs/operations/runbooks.md"
+    places = {
+        "tarball/share/ottla": manual,
+        "debian/usr/share/ottla": manual,
+        "image/usr/share/ottla": manual,
+        "chart/files": "runbooks.md",
+    }
+    for folder, runbooks in places.items():
+        assert (tmp_path / folder / runbooks).read_text() == (ROOT / manual).read_text()
+        assert (tmp_path / folder / "alerts.yaml").read_text() == (ROOT / "deploy/monitoring/alerts.yaml").read_text()
+    page = tmp_path / "debian/usr/share/ottla" / manual
+    linked = re.findall(r"\]\(([\w./-]+\.md)", page.read_text())
+    assert linked and all((page.parent / link).exists() for link in linked)
+
+
+def test_the_dockerfile_compiles_with_the_rust_version_of_the_workspace():
+    version = re.search(r'^rust-version = "(.+)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
+    before_the_build = (ROOT / "deploy/Dockerfile").read_text().split("RUN cargo")[0]
+    assert f"\nFROM rust:{version}-" in before_the_build
+    assert "\nENV RUSTUP_TOOLCHAIN=$RUST_VERSION\n" in before_the_build
+
+
+def test_compose_builds_the_image_once_and_never_pulls_it():
+    services = yaml.safe_load((ROOT / "deploy/compose.yaml").read_text())["services"].values()
+    nodes = [(service["pull_policy"], "build" in service) for service in services if service["image"] == "ottla:latest"]
+    assert nodes == [("build", True)] + [("never", False)] * 5
 
 
 def test_the_sbom_has_the_crates_of_the_binary_and_none_of_the_tests():
