@@ -61,3 +61,9 @@ def test_the_chart_has_the_current_dashboards():
 def test_the_reused_values_of_a_chart_without_monitoring_still_render():
     lacking = "--set=prometheusRule=null,dashboards=null,serviceMonitor.topicsAndGroups=null"
     assert render(*CASES["default-values"], lacking) == render(*CASES["default-values"])
+
+
+def test_the_replacements_of_kafkas_alerts_exist():
+    section = (ROOT / "docs/operations/monitoring.md").read_text().split("### Replacing Kafka's alerts")[1].split("\n## ")[0]
+    alerts = set(re.findall(r"`(Ottla\w+)`", section))
+    assert alerts and alerts <= RULES.keys()
