@@ -18,7 +18,21 @@ REFERENCE = HERE.parent.parent / "docs/reference"
 TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
 
 # Values that a released chart lacks. `helm upgrade --reuse-values` does not add their defaults.
-OPTIONAL = {"serviceMonitor.topicsAndGroups", "prometheusRule", "dashboards", "schemaRegistry", "restApi", "schemas"}
+OPTIONAL = {
+    "allowRenderedPrune",
+    "brokers.minReadySeconds",
+    "controllers.allowShrink",
+    "controllers.minReadySeconds",
+    "controllers.zoneSpread",
+    "controllers.zones",
+    "dashboards",
+    "external.allowPlaintext",
+    "prometheusRule",
+    "restApi",
+    "schemaRegistry",
+    "schemas",
+    "serviceMonitor.topicsAndGroups",
+}
 
 # The forms of the settings with a simple type. A node checks the rest when it starts.
 SETTING_TYPES: dict[str, Schema] = {

@@ -220,6 +220,10 @@ def test_declared_schemas_reach_the_hook():
         ("users[0].name=alice", "users need a login"),
         ("auth.enabled=true,users[0].name=alice,users[0].password=secret", "password"),
         ("schemas[0].subject=a,schemas[0].schema=b", "schemas need the registry"),
+        ("external.type=LoadBalancer,external.host=a,auth.enabled=true", "external.allowPlaintext=true"),
+        ("external.type=NodePort,external.host=a,auth.enabled=true", "external.allowPlaintext=true"),
+        ("brokers.minReadySeconds=-1", "/brokers/minReadySeconds"),
+        ("controllers.zones={a b}", "/controllers/zones/0"),
         ("prune={topics}", "would delete all records"),
     ],
 )

@@ -23,7 +23,8 @@ CONNECTION_EVENTS = {KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN}
 def zone_of(broker):
     """The zone of a broker's advertised name. Node N has the pods 10.244.N.0/24."""
     found = re.match(r"10-244-(\d)-", broker)
-    return found and "abc"[int(found[1]) - 1]
+    service = re.match(r"ottla-(\w)-brokers\.", broker)
+    return "abc"[int(found[1]) - 1] if found else service and service[1]
 
 
 class Clients(threading.Thread):

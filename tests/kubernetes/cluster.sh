@@ -141,7 +141,7 @@ cluster_main() {
     --root-ca-file "$pki/ca.crt" --service-account-private-key-file "$pki/accounts.key" --flex-volume-plugin-dir /run/flex
   daemon scheduler kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
   # No forwarding: names outside the cluster are refused. The cache keeps stale and missing names for a while.
-  printf 'cluster.local:53 {\n bind %s.1\n errors\n cache 5\n kubernetes cluster.local {\n  kubeconfig %s test\n  pods insecure\n  ttl 5\n }\n}\n' \
+  printf 'cluster.local:53 {\n bind %s.1\n errors\n reload 2s 1s\n cache 5\n kubernetes cluster.local {\n  kubeconfig %s test\n  pods insecure\n  ttl 5\n }\n}\n' \
     $NET "$KUBECONFIG" >"$S/Corefile"
   daemon coredns coredns -conf "$S/Corefile"
   touch "$S/control-plane-up"

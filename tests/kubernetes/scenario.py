@@ -14,6 +14,7 @@ from pathlib import Path
 
 import yaml
 from clients import Clients, read_all, zone_of
+from guards import guard_helm_upgrades, guard_rendered_changes
 from support import CHART, certified_names, issue_certificate, packaged, run
 
 HERE = Path(__file__).resolve().parent
@@ -180,7 +181,8 @@ def install_with_only_a_bucket():
 
 
 def install():
-    notes = helm("install", "ottla", PACKAGE, *VALUES)
+    # As an earlier chart did. The upgrades must keep these names without the value.
+    notes = helm("install", "ottla", PACKAGE, *VALUES, "--set=brokers.advertise=podName")
     until_ready()
     for zone in "abc":
         clients[zone] = Clients(zone, LOGIN | {"bootstrap.servers": f"ottla-{zone}.default.svc:9092"})
@@ -199,6 +201,7 @@ def upgrade():
     helm("upgrade", "ottla", PACKAGE, *VALUES, "--set=settings.kafka.num_partitions=2", "--wait")
     assert not before & {pod["metadata"]["uid"] for pod in until_ready()}
     assert "nothing was changed" in kubectl("logs job/ottla-setup -c apply")
+    assert "OTTLA__KAFKA__ADVERTISE_DOMAIN: default.pod." in kubectl("get configmap ottla-broker -o yaml")
     without_errors()
 
 
@@ -265,6 +268,30 @@ def swap_addresses():
         until(f"each {role} has the address of a {other}", lambda wanted=wanted: wanted.items() <= addresses().items())
     until_ready()
     after_outage("abc", began)
+
+
+def leave_pod_names():
+    """The clients move to the zones' Services, and the controllers learn their zones. The DNS then loses its pod records."""
+    controllers = pods("--selector=app.kubernetes.io/component=controller")
+    zones = ["abc"[int(pod["spec"]["nodeName"][-1]) - 1] for pod in controllers]
+    moved = ["--set=brokers.advertise=zoneService", f"--set-json=controllers.zones={json.dumps(zones)}"]
+    helm("upgrade", "ottla", PACKAGE, *VALUES, *moved, "--wait")
+    until_ready()
+    without_errors()
+    for node, pod in enumerate(pods("--selector=app.kubernetes.io/component=controller")):
+        assert f'ottla_node_info{{node_id="{node}",roles="controller",zone="{zones[node]}"}} 1' in metrics_of(pod)
+    corefile = WORK / "state/Corefile"
+    corefile.write_text(corefile.read_text().replace("pods insecure", "pods disabled"))
+    until("pod names are unknown", lambda: not resolves("10-244-1-1.default.pod.cluster.local."))
+    assert helm("test", "ottla", "--logs").count("-brokers.default.svc.cluster.local:9092") == 3
+    for zone in "abc":
+        name = f"ottla-{zone}-brokers.default.svc.cluster.local:{9100 + 'abc'.index(zone)}"
+        until(f"{name} has traffic", lambda zone=zone, name=name: clients[zone].traffic.get(name))
+    without_errors()
+
+
+def resolves(name):
+    return subprocess.run(["getent", "hosts", name], capture_output=True, check=False).returncode == 0
 
 
 def lose_a_volume():
@@ -347,8 +374,18 @@ def save_logs():
     print(f"errors of the clients: {[error for one in clients.values() for error in one.errors][-20:]}\nlogs: {logs}")
 
 
-ALONE = [install_one_pod, install_with_only_a_bucket]
-UNDER_LOAD = [upgrade, roll_back, scale, drain, kill_the_leaders_node, swap_addresses, lose_a_volume, lose_all_volumes]
+ALONE = [guard_helm_upgrades, guard_rendered_changes, install_one_pod, install_with_only_a_bucket]
+UNDER_LOAD = [
+    upgrade,
+    roll_back,
+    scale,
+    drain,
+    kill_the_leaders_node,
+    swap_addresses,
+    leave_pod_names,
+    lose_a_volume,
+    lose_all_volumes,
+]
 
 
 def main():

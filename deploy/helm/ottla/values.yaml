@@ -57,6 +57,19 @@ controllers:
   # Whether two controllers must not share a host, or only should not.
   # @schema {"enum": ["required", "preferred"]}
   antiAffinity: "required"
+  # Whether a controller waits for a node in a third zone, or only prefers one. `auto` is `required` when `zones` has
+  # three entries that select nodes by the label `topology.kubernetes.io/zone`.
+  # @schema {"enum": ["auto", "required", "preferred"]}
+  zoneSpread: "auto"
+  # The zone in which each controller runs, by node id; it places no pod. Empty: Kubernetes 1.35 and later supply the
+  # zones, and on earlier versions controllers have none.
+  # @schema {"maxItems": 5, "items": {"$ref": "#/definitions/zoneName"}}
+  zones: []
+  # Let an upgrade lower `replicas`. First remove the surplus voters with `ottla quorum remove`.
+  allowShrink: false
+  # Time for which a restarted controller must be ready before a rollout stops the next.
+  # @schema {"minimum": 0}
+  minReadySeconds: 2
   storage:
     # Size of each volume. Kubernetes refuses a change after the install.
     # @schema {"pattern": "^[0-9]+(\\.[0-9]+)?[MGT]i?$"}
@@ -92,11 +105,14 @@ brokers:
     # Target, in percent of the CPU request.
     # @schema {"minimum": 1}
     targetCPUUtilizationPercentage: 70
-  # The host that a broker gives its clients. `podName` is `10-0-1-7.NAMESPACE.pod.DOMAIN`, and `serviceName` is
-  # `10-0-1-7.RELEASE-broker.NAMESPACE.svc.DOMAIN`, which only CoreDNS resolves. `auto` is `podName` with TLS, and
-  # `podIP` without.
-  # @schema {"enum": ["auto", "podIP", "podName", "serviceName"]}
+  # The [host that a broker gives its clients](../operations/kubernetes-security.md#the-brokers-names). `auto` is
+  # `zoneService` with TLS, and `podIP` without. `helm upgrade` keeps `podName` for a release that has it.
+  # @schema {"enum": ["auto", "podIP", "podName", "serviceName", "zoneService"]}
   advertise: "auto"
+  # Time for which a new broker must be ready before a rollout stops an old one. Behind a load balancer, allow for its
+  # health checks.
+  # @schema {"minimum": 0, "maximum": 3600}
+  minReadySeconds: 2
   # Time in which a terminating pod leaves its Services and load balancers, before the broker stops.
   # @schema {"minimum": 1}
   preStopSeconds: 5
@@ -193,6 +209,8 @@ external:
   trafficPolicy: "Local"
   # Allow outside clients without a login. Anybody who reaches the address can then read and delete all topics.
   allowAnonymous: false
+  # Allow outside logins without TLS. Anybody on the path can then read passwords, tokens and records.
+  allowPlaintext: false
   # The controller that provides the load balancers.
   loadBalancerClass: ""
   # CIDR blocks that may connect to them.
@@ -228,6 +246,8 @@ schemas: []
 # The lists that are complete: the hook deletes all else of their kinds. **With `topics`, that includes the records.**
 # @schema {"uniqueItems": true, "items": {"enum": ["topics", "users", "acls", "quotas", "schemas"]}}
 prune: []
+# Prune topics also when the chart is only rendered, as by Argo CD. A Git revert then deletes the newer topics.
+allowRenderedPrune: false
 
 restore:
   # Rebuild the controllers from the bucket if all their volumes are empty. That ends the bucket's old cluster

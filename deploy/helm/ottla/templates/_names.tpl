@@ -26,13 +26,38 @@
 {{ include "ottla.fullname" . }}-controller.{{ include "ottla.serviceDomain" . }}
 {{- end }}
 
-{{/* The domain in which brokers advertise their IP addresses; empty when they advertise the addresses. */}}
-{{- define "ottla.brokerDomain" -}}
+{{/* The domain of the DNS records for pods' addresses, which not every cluster has. */}}
+{{- define "ottla.podDomain" -}}
+{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/*
+`brokers.advertise`, with `auto` resolved. A release that runs with pod names, or has settings for them, keeps them: its
+certificate may lack the zones' Services.
+*/}}
+{{- define "ottla.advertise" -}}
 {{- $mode := .Values.brokers.advertise -}}
+{{- $kafka := .Values.settings.kafka | default dict -}}
+{{- if and .Values.singleNode (has $mode (list "auto" "zoneService")) -}}
+{{ ternary "podName" "podIP" .Values.tls.enabled }}
+{{- else if ne $mode "auto" -}}
+{{ $mode }}
+{{- else if not .Values.tls.enabled -}}
+podIP
+{{- else if or $kafka.advertise_domain $kafka.fallback_addresses (include "ottla.runningVariable" (list . "OTTLA__KAFKA__ADVERTISE_DOMAIN")) -}}
+podName
+{{- else -}}
+zoneService
+{{- end -}}
+{{- end }}
+
+{{/* The domain in which brokers advertise their IP addresses; empty when they advertise something else. */}}
+{{- define "ottla.brokerDomain" -}}
+{{- $mode := include "ottla.advertise" . -}}
 {{- if eq $mode "serviceName" -}}
 {{ include "ottla.fullname" . }}-broker.{{ include "ottla.serviceDomain" . }}
-{{- else if or (eq $mode "podName") (and (eq $mode "auto") .Values.tls.enabled) -}}
-{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}
+{{- else if eq $mode "podName" -}}
+{{ include "ottla.podDomain" . }}
 {{- end -}}
 {{- end }}
 
@@ -84,6 +109,7 @@ The groups of brokers as a JSON list: one for each zone, or one without a name. 
   suffix                    ends the names of its resources
   selector                  selects its pods
   listener, port, portName  the listener, on all brokers, whose clients are in this zone
+  brokersHost               the Service that leads only to its brokers, for `zoneService`
   externalHost, externalPort
 */}}
 {{- define "ottla.zones" -}}
@@ -98,6 +124,7 @@ The groups of brokers as a JSON list: one for each zone, or one without a name. 
 {{- $_ = set $zone "listener" (print "ZONE_" (upper $slug | replace "-" "_")) -}}
 {{- $_ = set $zone "port" (add 9100 $index) -}}
 {{- $_ = set $zone "portName" (print "zone-" (sha256sum $zone.name | trunc 8)) -}}
+{{- $_ = set $zone "brokersHost" (printf "%s%s-brokers.%s" (include "ottla.fullname" $) $zone.suffix (include "ottla.serviceDomain" $)) -}}
 {{- $generated := ternary "" (printf "%s%s.%s" (include "ottla.fullname" $) $zone.suffix $external.domain) (empty $external.domain) -}}
 {{- $_ = set $zone "externalHost" ($zone.externalHost | default (ternary $external.host "" (empty $slug)) | default $generated) -}}
 {{- $nodePort := $zone.nodePort | default (add $external.nodePort $index) -}}
@@ -112,4 +139,31 @@ The groups of brokers as a JSON list: one for each zone, or one without a name. 
   {{- if semverCompare ">=1.31-0" .Capabilities.KubeVersion.Version }}
   trafficDistribution: {{ ternary "PreferSameZone" "PreferClose" (semverCompare ">=1.34-0" .Capabilities.KubeVersion.Version) }}
   {{- end }}
+{{- end }}
+
+{{/* The ports of the brokers' listeners for clients inside the cluster, as items of a Service's `ports`. */}}
+{{- define "ottla.kafkaPorts" -}}
+- {name: kafka, port: 9092, appProtocol: tcp}
+{{- range include "ottla.zones" . | fromJsonArray }}
+{{- if .name }}
+- {name: {{ .portName }}, port: {{ int .port }}, appProtocol: tcp}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The ports by which nodes reach each other, likewise. A strict service mesh blocks a port that no Service lists. */}}
+{{- define "ottla.nodePorts" -}}
+- {name: rpc, port: 9093, appProtocol: tcp}
+- {name: admin, port: 9094, appProtocol: tcp}
+{{- end }}
+
+{{/* Not empty when the controllers must be in three zones. */}}
+{{- define "ottla.needsThreeZones" -}}
+{{- $labelled := list -}}
+{{- range include "ottla.zones" . | fromJsonArray -}}
+{{- $label := ternary .name (get (.nodeSelector | default dict) "topology.kubernetes.io/zone") (empty .nodeSelector) -}}
+{{- $labelled = append $labelled $label -}}
+{{- end -}}
+{{- $spread := .Values.controllers.zoneSpread | default "auto" -}}
+{{- if or (eq $spread "required") (and (eq $spread "auto") (ge (compact $labelled | uniq | len) 3)) }}true{{ end -}}
 {{- end }}

@@ -30,11 +30,12 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{/*
 A node's settings and files, for a container. The templates of a node take a map:
-  root       $
-  role       the values of its role
-  roles      its `node.roles`
-  component  its label
-  zone       for a broker, its entry of "ottla.zones"
+  root         $
+  role         the values of its role
+  roles        its `node.roles`
+  component    its label
+  zone         for a broker, its entry of "ottla.zones"
+  hasZoneFile  for a controller, whether `controllers.zones` names its zone
 */}}
 {{- define "ottla.nodeEnvironment" -}}
 {{- $root := .root -}}
@@ -63,6 +64,7 @@ env:
   - {name: OTTLA__RPC__ADVERTISE, value: "{{ $host }}:9093"}
   {{- end }}
   {{- with .zone }}
+  {{- if eq (include "ottla.advertise" $root) "zoneService" }}{{ $host = .brokersHost }}{{ end }}
   {{- $advertised := list }}
   {{- range include "ottla.zones" $root | fromJsonArray }}
   {{- if .name }}{{ $advertised = append $advertised (printf "%s://%s:%d" .listener $host (int .port)) }}{{ end }}
@@ -82,7 +84,8 @@ env:
   {{- with .name }}
   - {name: OTTLA__NODE__ZONE, value: {{ quote . }}}
   {{- end }}
-  {{- else }}
+  {{- end }}
+  {{- if not (or .zone .hasZoneFile) }}
   {{- /* Kubernetes 1.35 and later copy the label from the node. Without it the zone is empty. */}}
   - name: OTTLA__NODE__ZONE
     valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
@@ -98,6 +101,7 @@ env:
   {{- end }}
 {{- $mounts := $values.extraVolumeMounts }}
 {{- if $isController }}{{ $mounts = append $mounts (dict "name" "data" "mountPath" "/ottla-data") }}{{ end }}
+{{- if .hasZoneFile }}{{ $mounts = append $mounts (dict "name" "zones" "mountPath" "/etc/ottla/zones" "readOnly" true) }}{{ end }}
 {{- range $volume, $_ := include "ottla.nodeSecrets" $root | fromJson }}
 {{- $mounts = append $mounts (dict "name" $volume "mountPath" (print "/etc/ottla/" $volume) "readOnly" true) }}
 {{- end }}
@@ -117,6 +121,24 @@ resources: {{- toYaml .role.resources | nindent 2 }}
 {{ toJson $secrets }}
 {{- end }}
 
+{{/*
+An init container that fails while the certificate lacks the broker's host. A renderer cannot see that `auto` takes a
+running release away from pod names, so this halts such a rollout while the old brokers still serve.
+*/}}
+{{- define "ottla.nameCheck" -}}
+- name: certificate-has-name
+  {{- include "ottla.container" .root | nindent 2 }}
+  args: [config, check]
+  env:
+    - {name: OTTLA__TLS__CERTIFICATE_FILE, value: /etc/ottla/tls/tls.crt}
+    - {name: OTTLA__TLS__KEY_FILE, value: /etc/ottla/tls/tls.key}
+    - {name: OTTLA__TLS__CA_FILE, value: /etc/ottla/tls/ca.crt}
+    - {name: OTTLA__RPC__ALLOWED_NAMES, value: {{ quote .zone.brokersHost }}}
+  volumeMounts:
+    - {name: tls, mountPath: /etc/ottla/tls, readOnly: true}
+  resources: {{- toYaml .role.resources | nindent 4 }}
+{{- end }}
+
 {{/* The template of a node's pod. The caller adds its placement to `spec`. */}}
 {{- define "ottla.nodePod" -}}
 {{- $root := .root -}}
@@ -126,6 +148,7 @@ resources: {{- toYaml .role.resources | nindent 2 }}
 {{- if $values.objectStore.credentials.azureClientId }}{{ $_ := set $labels "azure.workload.identity/use" "true" }}{{ end -}}
 {{- $settings := include "ottla.variables" (list $root false) -}}
 {{- if .zone }}{{ $settings = print $settings (include "ottla.variables" (list $root true)) }}{{ end -}}
+{{- if .hasZoneFile }}{{ $settings = print $settings (toJson .role.zones) }}{{ end -}}
 {{- $annotations := dict "checksum/settings" (sha256sum $settings) "kubectl.kubernetes.io/default-container" "ottla" -}}
 {{- /* Webhooks give a pod its identity when it is created. */ -}}
 {{- $_ := set $annotations "checksum/identity" (list $values.objectStore.credentials $values.serviceAccount | toJson | sha256sum) -}}
@@ -140,10 +163,14 @@ spec:
   priorityClassName: {{ quote . }}
   {{- end }}
   {{- $prepares := and (contains "controller" .roles) $values.objectStore.url }}
-  {{- if or $prepares $values.extraInitContainers }}
+  {{- $checksName := and .zone (eq $values.brokers.advertise "auto") (eq (include "ottla.advertise" $root) "zoneService") (include "ottla.isOnlyRendered" $root) }}
+  {{- if or $prepares $checksName $values.extraInitContainers }}
   initContainers:
     {{- range $values.extraInitContainers }}
     - {{ toJson . }}
+    {{- end }}
+    {{- if $checksName }}
+    {{- include "ottla.nameCheck" . | nindent 4 }}
     {{- end }}
     {{- if $prepares }}
     {{- /* From a ConfigMap, because a StatefulSet whose pods are not ready does not roll out a new template. */}}
@@ -157,7 +184,7 @@ spec:
   containers:
     - name: ottla
       {{- include "ottla.container" $root | nindent 6 }}
-      args: [server]
+      args: [server{{ if .hasZoneFile }}, --config=/etc/ottla/zones/$(OTTLA__NODE__ID).toml{{ end }}]
       {{- include "ottla.nodeEnvironment" . | nindent 6 }}
       ports:
         - {name: rpc, containerPort: 9093}
@@ -192,6 +219,9 @@ spec:
         preStop: {sleep: {seconds: {{ $values.brokers.preStopSeconds }}}}
       {{- end }}
   {{- $volumes := $values.extraVolumes }}
+  {{- if .hasZoneFile }}
+  {{- $volumes = append $volumes (dict "name" "zones" "configMap" (dict "name" (print (include "ottla.fullname" $root) "-controller-zones"))) }}
+  {{- end }}
   {{- range $volume, $secret := include "ottla.nodeSecrets" $root | fromJson }}
   {{- $volumes = append $volumes (dict "name" $volume "secret" (dict "secretName" $secret "defaultMode" 0440)) }}
   {{- end }}

@@ -49,24 +49,32 @@
 {{- $fullname := include "ottla.fullname" . -}}
 {{- $domain := include "ottla.serviceDomain" . -}}
 {{- $fallbacks := list (printf "%s://%s.%s:9092" $protocol $fullname $domain) -}}
+{{- $inside := list $protocol -}}
 {{- range $zone := include "ottla.zones" . | fromJsonArray -}}
 {{- if $zone.name -}}
+{{- $inside = append $inside $zone.listener -}}
 {{- $listeners = append $listeners (printf "%s://%s:%d" $zone.listener $any (int $zone.port)) -}}
 {{- $protocols = append $protocols (printf "%s:%s" $zone.listener $protocol) -}}
 {{- $clientZones = append $clientZones (printf "%s=%s" $zone.listener $zone.name) -}}
 {{- $fallbacks = append $fallbacks (printf "%s://%s%s.%s:9092" $zone.listener $fullname $zone.suffix $domain) -}}
 {{- end -}}
 {{- end -}}
+{{- $balanced := list -}}
+{{- if eq (include "ottla.advertise" .) "zoneService" -}}
+{{- $balanced = $inside -}}
+{{- /* The advertised Services are lasting addresses themselves. */ -}}
+{{- $fallbacks = list -}}
+{{- end -}}
 {{- if ne .Values.external.type "none" -}}
 {{- $listeners = append $listeners (printf "OUTSIDE://%s:9096" $any) -}}
 {{- $protocols = append $protocols (print "OUTSIDE:" $protocol) -}}
-{{- $_ := set $all "kafka.balanced_listeners" "OUTSIDE" -}}
+{{- $balanced = append $balanced "OUTSIDE" -}}
 {{- end -}}
 {{- if .Values.singleNode -}}
 {{- $listeners = append $listeners "FORWARDED://127.0.0.1:9095" -}}
 {{- $protocols = append $protocols (print "FORWARDED:" $protocol) -}}
 {{- end -}}
-{{- $added := dict "kafka.listeners" $listeners "kafka.listener_protocols" $protocols "kafka.client_zones" $clientZones -}}
+{{- $added := dict "kafka.listeners" $listeners "kafka.listener_protocols" $protocols "kafka.client_zones" $clientZones "kafka.balanced_listeners" $balanced -}}
 {{- if not .Values.singleNode }}{{ $_ := set $all "kafka.fallback_addresses" (join "," $fallbacks) }}{{ end -}}
 {{- range $name, $items := $added }}{{ $_ := set $all $name (join "," $items) }}{{ end -}}
 {{- $all = merge $all (dict "kafka.listen" (print $any ":9092") "kafka.advertise_domain" (include "ottla.brokerDomain" .)) -}}
@@ -79,6 +87,7 @@
 {{- range ternary $value (list $value) (kindIs "slice" $value) -}}
 {{- $items = append $items (ternary . (toJson .) (kindIs "string" .)) -}}
 {{- end -}}
+{{- if eq $name "kafka.balanced_listeners" }}{{ $items = join "," $items | splitList "," | uniq }}{{ end -}}
 {{- $_ := set $all $name (join (ternary ";" "," (eq $name "security.super_users")) $items) -}}
 {{- end -}}
 {{- end -}}
@@ -100,6 +109,11 @@ A change of it restarts no controller.
 {{ toYaml $variables }}
 {{- end }}
 
+{{/* Not empty when the hook only shows the topics that it would prune. To a renderer, a revert looks like an upgrade. */}}
+{{- define "ottla.holdsTopicsBack" -}}
+{{- if and (has "topics" .Values.prune) (not .Values.allowRenderedPrune) }}{{ include "ottla.isOnlyRendered" . }}{{ end -}}
+{{- end }}
+
 {{/* The manifest for `ottla apply`: (list $ IS_PRUNED). It has the lists that are pruned, or the others. */}}
 {{- define "ottla.manifest" -}}
 {{- $values := (first .).Values -}}
@@ -108,9 +122,10 @@ A change of it restarts no controller.
 {{- $file := ternary (dict "passwordFile" (printf "/etc/ottla/users/%d" $index)) dict (hasKey $user "passwordSecret") -}}
 {{- $users = append $users (merge $file (omit $user "passwordSecret")) -}}
 {{- end -}}
+{{- $prune := ternary $values.prune (without $values.prune "topics") (empty (include "ottla.holdsTopicsBack" (first .))) -}}
 {{- $manifest := dict -}}
 {{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas "schemas" ($values.schemas | default list) -}}
-{{- $isPruned := has $kind $values.prune -}}
+{{- $isPruned := has $kind $prune -}}
 {{- if and (eq $isPruned (last $)) (or $entries $isPruned) }}{{ $_ := set $manifest $kind $entries }}{{ end -}}
 {{- end -}}
 {{- if $manifest }}{{ toPrettyJson $manifest }}{{ end -}}

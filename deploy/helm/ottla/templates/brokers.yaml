@@ -8,19 +8,28 @@
 {{- $_ := set $role "nodeSelector" (merge (dict) ($zone.nodeSelector | default (dict "topology.kubernetes.io/zone" $zone.name)) $role.nodeSelector) }}
 {{- end }}
 {{- $roles := ternary "broker" "broker,compactor" $.Values.compactors.dedicated }}
+{{- $keptReplicas := "" }}
+{{- if $scaling.enabled }}{{ $keptReplicas = include "ottla.keptReplicas" (list $ (print (include "ottla.fullname" $) $suffix)) }}{{ end }}
+{{- $minReadySeconds := dig "minReadySeconds" 2 $role | int }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "ottla.metadata" (list $ $suffix) | nindent 2 }}
+  {{- if $keptReplicas }}
+  annotations: {ottla/replicas: kept}
+  {{- end }}
 spec:
   {{- if not $scaling.enabled }}
   replicas: {{ ternary $zone.replicas $role.replicas (hasKey $zone "replicas") | int }}
+  {{- else if $keptReplicas }}
+  replicas: {{ $keptReplicas }}
   {{- end }}
   # A new broker serves before an old one stops, so a zone always has one.
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
-  minReadySeconds: 2
+  minReadySeconds: {{ $minReadySeconds }}
+  progressDeadlineSeconds: {{ add $minReadySeconds 600 }}
   selector:
     matchLabels: {{- $selector | nindent 6 }}
   template:

@@ -29,11 +29,13 @@ spec:
 {{- end }}
 {{- $names := list "localhost" (print "*." (include "ottla.controllerDomain" .)) }}
 {{- $addresses := list }}
-{{- with include "ottla.brokerDomain" . }}{{ $names = append $names (print "*." .) }}{{ end }}
+{{- /* It has the names of `podName` and of `zoneService`: during a change of the mode, brokers advertise both. */}}
+{{- $names = append $names (print "*." (include "ottla.brokerDomain" . | default (include "ottla.podDomain" .))) }}
 {{- $services := list $name (print $name "-admin") }}
 {{- range $api, $_ := include "ottla.httpPorts" . | fromJson }}{{ $services = append $services (print $name "-" $api) }}{{ end }}
 {{- range include "ottla.zones" . | fromJsonArray }}
 {{- $services = append $services (print $name .suffix) }}
+{{- if not $.Values.singleNode }}{{ $names = append $names .brokersHost }}{{ end }}
 {{- if ne $.Values.external.type "none" }}
 {{- if regexMatch "^[0-9.]+$" .externalHost }}
 {{- $addresses = append $addresses .externalHost }}

@@ -24,7 +24,7 @@
 {{- fail "a certificate is configured, but TLS is off: set tls.enabled=true, or unset tls.existingSecret and tls.certManager.enabled" }}
 {{- end }}
 {{- if and $values.tls.certManager.enabled (not $values.tls.existingSecret) (eq $values.brokers.advertise "podIP") }}
-{{- fail "the certificate cannot name the pods' addresses: set brokers.advertise to auto, podName or serviceName" }}
+{{- fail "the certificate cannot name the pods' addresses: set brokers.advertise to auto, zoneService, podName or serviceName" }}
 {{- end }}
 {{- if and (ne $values.external.type "LoadBalancer") (or $values.external.sourceRanges $values.external.loadBalancerClass) }}
 {{- fail "external.sourceRanges and external.loadBalancerClass need external.type=LoadBalancer: unset them, and use a firewall" }}
@@ -51,6 +51,7 @@
 {{- end }}
 
 {{- $taken := dict "-admin" true "-broker" true "-controller" true "-metrics" true "-external" true }}
+{{- if $values.compactors.dedicated }}{{ $_ := set $taken "-compactor" true }}{{ end }}
 {{- range $api, $_ := include "ottla.httpPorts" . | fromJson }}{{ $_ := set $taken (print "-" $api) true }}{{ end }}
 {{- $addresses := dict }}
 {{- range $zone := include "ottla.zones" . | fromJsonArray }}
@@ -77,6 +78,14 @@
 {{- end }}
 {{- end }}
 
+{{- if and (ne $values.external.type "none") $values.auth.enabled (not $values.tls.enabled) (not $values.external.allowPlaintext) }}
+{{- /* A release that has this listener already gets a warning in its notes. */}}
+{{- $hasListener := contains "OUTSIDE:SASL_PLAINTEXT" (include "ottla.runningVariable" (list . "OTTLA__KAFKA__LISTENER_PROTOCOLS")) }}
+{{- if not (or $hasListener (and .Release.IsUpgrade (include "ottla.isOnlyRendered" .))) }}
+{{- fail "external.type without TLS sends passwords and records in plaintext outside the cluster: set tls.enabled=true, or external.allowPlaintext=true" }}
+{{- end }}
+{{- end }}
+
 {{- $secrets := .Files.Get "files/secret-settings.json" | fromJsonArray }}
 {{- $owned := list "node.roles" "node.id" "node.zone" "node.controllers" "node.data_dir" "kafka.listen" "kafka.advertise" "kafka.advertised_listeners" "kafka.security_protocol" "rpc.listen" "rpc.advertise" "admin.listen" "admin.monitoring_listen" "registry.listen" "rest.listen" "object_store.url" }}
 {{- range $section, $keys := $values.settings }}
@@ -90,9 +99,10 @@
 {{- end }}
 {{- end }}
 
+{{- /* When the chart is only rendered, guards.yaml replaces these two. */}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "ottla.fullname" .) "-controller") }}
-{{- if and $running (gt (int $running.spec.replicas) (int $values.controllers.replicas)) }}
-{{- fail (printf "%d controllers run, and fewer could lose the quorum: first run `ottla quorum remove` for those that go, and `kubectl scale` the StatefulSet" (int $running.spec.replicas)) }}
+{{- if and $running (gt (int $running.spec.replicas) (int $values.controllers.replicas)) (not $values.controllers.allowShrink) }}
+{{- fail (printf "%d controllers run, and fewer could lose the quorum: first run `ottla quorum remove` for those that go, and then upgrade with controllers.allowShrink=true" (int $running.spec.replicas)) }}
 {{- end }}
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace (include "ottla.fullname" .) | dig "data" "OTTLA__KAFKA__SECURITY_PROTOCOL" "" }}
 {{- if and $before (ne $before (include "ottla.protocol" .)) (not $values.allowProtocolChange) }}

@@ -1,5 +1,14 @@
 {{- if .Values.compactors.dedicated }}
 {{- $selector := include "ottla.selector" (list . (dict "app.kubernetes.io/component" "compactor")) }}
+apiVersion: v1
+kind: Service
+metadata: {{- include "ottla.metadata" (list . "-compactor") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- $selector | nindent 4 }}
+  ports: {{- include "ottla.nodePorts" . | nindent 4 }}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "ottla.metadata" (list . "-compactor") | nindent 2 }}

@@ -6,6 +6,17 @@
 {{- if $single }}
 {{- $_ := set $node "roles" "broker,controller,compactor" }}
 {{- $_ = set $node "zone" (include "ottla.zones" . | fromJsonArray | first) }}
+{{- else if $role.zones }}
+{{- $_ := set $node "hasZoneFile" true }}
+{{- /* The pods of a StatefulSet share their variables, so each finds its zone in a settings file named by its id. */}}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "ottla.metadata" (list . "-controller-zones") | nindent 2 }}
+data:
+  {{- range $id := until 5 }}
+  {{ $id }}.toml: {{ if lt $id (len $role.zones) }}{{ printf "node.zone = %q" (index $role.zones $id) | quote }}{{ else }}""{{ end }}
+  {{- end }}
+---
 {{- end }}
 apiVersion: v1
 kind: Service
@@ -15,8 +26,7 @@ spec:
   # Controllers find each other before they are ready.
   publishNotReadyAddresses: true
   selector: {{- $selector | nindent 4 }}
-  ports:
-    - {name: rpc, port: 9093}
+  ports: {{- include "ottla.nodePorts" . | nindent 4 }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -26,7 +36,7 @@ spec:
   replicas: {{ ternary 1 $role.replicas $single }}
   # No controller becomes ready alone. A rollout still replaces one at a time, each after the last has caught up.
   podManagementPolicy: Parallel
-  minReadySeconds: 2
+  minReadySeconds: {{ dig "minReadySeconds" 2 $role | int }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels: {{- $selector | nindent 6 }}
@@ -45,10 +55,13 @@ spec:
   template:
     {{- include "ottla.nodePod" $node | nindent 4 }}
       topologySpreadConstraints:
-        {{- $labelled := list }}
-        {{- range include "ottla.zones" . | fromJsonArray }}{{ if not .nodeSelector }}{{ $labelled = append $labelled . }}{{ end }}{{ end }}
-        {{- $spread := ternary "DoNotSchedule" "ScheduleAnyway" (ge (len $labelled) 3) }}
-        {{- include "ottla.spread" (list "topology.kubernetes.io/zone" $spread $selector) | nindent 8 }}
+        {{- if include "ottla.needsThreeZones" . }}
+        {{- include "ottla.spread" (list "topology.kubernetes.io/zone" "DoNotSchedule" $selector) | nindent 8 }}
+          # The scheduler otherwise counts only the zones that have a node already.
+          minDomains: 3
+        {{- else }}
+        {{- include "ottla.spread" (list "topology.kubernetes.io/zone" "ScheduleAnyway" $selector) | nindent 8 }}
+        {{- end }}
       affinity:
         podAntiAffinity:
           {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $selector)) }}

@@ -23,7 +23,7 @@ spec:
   sessionAffinity: ClientIP
   selector: {{- $brokers | nindent 4 }}
   ports:
-    - {name: admin, port: 9094, targetPort: admin}
+    - {name: admin, port: 9094, targetPort: admin, appProtocol: tcp}
 {{- range $api, $port := include "ottla.httpPorts" . | fromJson }}
 ---
 apiVersion: v1
@@ -35,7 +35,6 @@ spec:
   ports:
     - {name: {{ $api }}, port: {{ $port }}, targetPort: {{ $api }}, appProtocol: {{ ternary "https" "http" $.Values.tls.enabled }}}
 {{- end }}
-{{- if eq .Values.brokers.advertise "serviceName" }}
 ---
 apiVersion: v1
 kind: Service
@@ -45,7 +44,19 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- $brokers | nindent 4 }}
   ports:
-    - {name: kafka, port: 9092}
+    {{- include "ottla.kafkaPorts" . | nindent 4 }}
+    {{- include "ottla.nodePorts" . | nindent 4 }}
+{{- /* With TLS they exist in every mode, so that they outlast the brokers that advertise them when the mode changes. */}}
+{{- if and (not .Values.singleNode) (or .Values.tls.enabled (eq .Values.brokers.advertise "zoneService")) }}
+{{- range $zone := $zones }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "ottla.metadata" (list $ (print $zone.suffix "-brokers")) | nindent 2 }}
+spec:
+  selector: {{- include "ottla.selector" (list $ $zone.selector) | nindent 4 }}
+  ports: {{- include "ottla.kafkaPorts" $ | nindent 4 }}
+{{- end }}
 {{- end }}
 {{- $external := .Values.external }}
 {{- if ne $external.type "none" }}

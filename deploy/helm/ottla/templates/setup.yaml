@@ -10,6 +10,11 @@
 {{- if $pruned }}
 {{- $steps = append $steps (list . "prune" (list "apply" "-f" "/etc/ottla/pruned.json" "--prune" "--yes")) }}
 {{- end }}
+{{- $files := dict "kept.json" $kept "pruned.json" $pruned }}
+{{- if include "ottla.holdsTopicsBack" . }}
+{{- $_ := set $files "topics.json" (dict "topics" .Values.topics | toPrettyJson) }}
+{{- $steps = append $steps (list . "plan-topics" (list "apply" "-f" "/etc/ottla/topics.json" "--prune" "--dry-run")) }}
+{{- end }}
 {{- if rest $steps }}
 {{- $sources := list (dict "configMap" (dict "name" (print (include "ottla.fullname" .) "-setup"))) }}
 {{- range $index, $user := .Values.users }}
@@ -21,7 +26,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "ottla.metadata" (list . "-setup") | nindent 2 }}
-data: {{- dict "kept.json" $kept "pruned.json" $pruned | toYaml | nindent 2 }}
+data: {{- toYaml $files | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: Job
