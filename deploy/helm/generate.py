@@ -27,6 +27,8 @@ OPTIONAL = {
     "controllers.zones",
     "dashboards",
     "external.allowPlaintext",
+    "external.issuerRef",
+    "external.tlsSecret",
     "prometheusRule",
     "restApi",
     "schemaRegistry",

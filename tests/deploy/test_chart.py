@@ -125,6 +125,9 @@ def test_the_binary_accepts_the_settings_and_the_certificate_of_every_node(case,
     for folder in ["tls", "password"]:
         (tmp_path / folder).mkdir()
     issue_certificate(tmp_path / "tls", names)
+    for outside in certificates[1:]:
+        (tmp_path / "outside-tls").mkdir()
+        issue_certificate(tmp_path / "outside-tls", certified_names(outside))
     (tmp_path / "password/password").write_text("a long password")
     for pod in pods(resources, ("Deployment", "StatefulSet")):
         found = variables(resources, pod["spec"]["containers"][0], "fd00::3" if case == "google-values" else "10.1.2.3")
@@ -222,6 +225,7 @@ def test_declared_schemas_reach_the_hook():
         ("schemas[0].subject=a,schemas[0].schema=b", "schemas need the registry"),
         ("external.type=LoadBalancer,external.host=a,auth.enabled=true", "external.allowPlaintext=true"),
         ("external.type=NodePort,external.host=a,auth.enabled=true", "external.allowPlaintext=true"),
+        ("external.tlsSecret=public", "for outside clients with TLS"),
         ("brokers.minReadySeconds=-1", "/brokers/minReadySeconds"),
         ("controllers.zones={a b}", "/controllers/zones/0"),
         ("prune={topics}", "would delete all records"),

@@ -91,6 +91,26 @@ def test_a_service_lists_every_port_and_a_headless_one_those_that_are_called_by_
             assert port["name"] in {"outside", "registry", "rest"} or any(one.get("clusterIP") == "None" for one in listing), port
 
 
+def test_only_brokers_get_the_certificate_for_outside_clients_and_it_has_only_their_hosts():
+    resources = render(*CASES["aws-values"])
+    certificate = named(resources, "Certificate", "prod-ottla-external")["spec"]
+    assert certificate["dnsNames"] == [*(f"prod-ottla-eu-central-1{zone}.kafka.example.com" for zone in "ab"), "c.example.com"]
+    for pod in pods(resources, ("Deployment", "StatefulSet")):
+        is_broker = "ottla/broker" in pod["metadata"]["labels"]
+        assert (certificate["secretName"] in json.dumps(pod["spec"]["volumes"])) == is_broker
+        found = variables(resources, pod["spec"]["containers"][0]).get("OTTLA__KAFKA__LISTENER_CERTIFICATE_FILE")
+        assert found == ("OUTSIDE:/etc/ottla/outside-tls/tls.crt" if is_broker else None)
+
+
+def test_each_ipv6_pod_counts_as_a_host():
+    def prefix_length(*more):
+        return named(render(BUCKET, *more), "ConfigMap", "prod-ottla")["data"].get("OTTLA__KAFKA__IPV6_PREFIX_LENGTH")
+
+    assert prefix_length() is None
+    assert prefix_length("--set=ipv6=true") == "128"
+    assert prefix_length("--set=ipv6=true,settings.kafka.ipv6_prefix_length=64") == "64"
+
+
 def test_the_pace_of_a_rollout_is_a_value():
     resources = render(BUCKET, "--set=brokers.minReadySeconds=900,controllers.minReadySeconds=0")
     brokers = named(resources, "Deployment", "prod-ottla-broker")["spec"]
@@ -128,6 +148,8 @@ def test_the_reused_values_of_the_last_release_still_render():
         "controllers.zoneSpread",
         "controllers.zones",
         "external.allowPlaintext",
+        "external.issuerRef",
+        "external.tlsSecret",
     ]
-    values = (*CASES["aws-values"], "--set=auth.existingSecret=password")
+    values = (*SECURE, ZONES, "--set=auth.existingSecret=password,external.type=NodePort,external.domain=example.com")
     assert render(*values, *(f"--set={name}=null" for name in lacking)) == render(*values)

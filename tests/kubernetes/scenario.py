@@ -149,6 +149,10 @@ def prepare():
     wanted = helm("template", "ottla", PACKAGE, *VALUES, "--set=tls.existingSecret=", "--show-only=templates/certificate.yaml")
     issue_certificate(FILES, certified_names(next(one for one in yaml.safe_load_all(wanted) if "dnsNames" in one["spec"])))
     kubectl("create secret generic certificate --from-file=ca.crt --from-file=tls.crt --from-file=tls.key", cwd=FILES)
+    # Outside clients trust another authority.
+    (FILES / "public").mkdir()
+    issue_certificate(FILES / "public", [f"IP:10.250.0.1{node}" for node in "123"])
+    kubectl("create secret tls public --cert=tls.crt --key=tls.key", cwd=FILES / "public")
     kubectl("create secret generic store --from-literal=AWS_ACCESS_KEY_ID=test --from-literal=AWS_SECRET_ACCESS_KEY=testtest")
     kubectl("create secret generic shop --from-literal=password=shop-password")
     kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted")
@@ -186,7 +190,8 @@ def install():
     until_ready()
     for zone in "abc":
         clients[zone] = Clients(zone, LOGIN | {"bootstrap.servers": f"ottla-{zone}.default.svc:9092"})
-    clients["outside"] = Clients("outside", LOGIN | {"bootstrap.servers": "10.250.0.11:30092,10.250.0.12:30093"})
+    outside = {"bootstrap.servers": "10.250.0.11:30092,10.250.0.12:30093", "ssl.ca.location": str(FILES / "public/ca.crt")}
+    clients["outside"] = Clients("outside", LOGIN | outside)
     for one in clients.values():
         one.start()
     assert helm("test", "ottla", "--logs").count(".default.pod.cluster.local:9092") == 3

@@ -16,7 +16,7 @@ zones:
   - {name: a, externalHost: 10.250.0.11}
   - {name: b, externalHost: 10.250.0.12}
   - {name: c, externalHost: 10.250.0.13}
-external: {type: NodePort}
+external: {type: NodePort, tlsSecret: public}
 # With the labels, the test decides in which order pods get their addresses.
 controllers:
   nodeSelector: {controller: "yes"}

@@ -211,6 +211,12 @@ external:
   allowAnonymous: false
   # Allow outside logins without TLS. Anybody on the path can then read passwords, tokens and records.
   allowPlaintext: false
+  # Secret with a `tls.crt` and `tls.key` for outside clients only, such as a public authority's. Needs `tls.enabled`.
+  tlsSecret: ""
+  # Or an issuer of cert-manager for that certificate, with `name`, `kind` and `group`. It names only the zones' hosts.
+  # @schema {"additionalProperties": false, "properties": {"name": {"type": "string"}, "kind": {"type": "string"},
+  # @schema "group": {"type": "string"}}, "dependencies": {"kind": ["name"], "group": ["name"]}}
+  issuerRef: {}
   # The controller that provides the load balancers.
   loadBalancerClass: ""
   # CIDR blocks that may connect to them.
@@ -322,7 +328,7 @@ fullnameOverride: ""
 # The DNS domain of the Kubernetes cluster.
 # @schema {"minLength": 1}
 clusterDomain: "cluster.local"
-# The pods' first address is IPv6.
+# The pods' first address is IPv6. As pods share a /64, this also sets `kafka.ipv6_prefix_length` to 128.
 ipv6: false
 # Labels of all resources and pods.
 # @schema {"$ref": "#/definitions/strings"}

@@ -9,6 +9,7 @@ external:
   type: LoadBalancer
   domain: kafka.example.com
   loadBalancerClass: service.k8s.aws/nlb
+  issuerRef: {name: public, kind: ClusterIssuer}
   sourceRanges: [192.0.2.0/24]
 compactors: {dedicated: true}
 schemaRegistry: {enabled: true}

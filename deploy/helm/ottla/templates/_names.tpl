@@ -69,6 +69,13 @@ zoneService
 {{ .Values.tls.existingSecret | default (print (include "ottla.fullname" .) "-tls") }}
 {{- end }}
 
+{{/* The Secret with the certificate of the listener OUTSIDE; empty when it has that of the other ports. */}}
+{{- define "ottla.outsideTlsSecret" -}}
+{{- if or .Values.external.tlsSecret .Values.external.issuerRef -}}
+{{ .Values.external.tlsSecret | default (print (include "ottla.fullname" .) "-external-tls") }}
+{{- end -}}
+{{- end }}
+
 {{/* The Secret with the bootstrap user's password; empty when no port asks for one. */}}
 {{- define "ottla.passwordSecret" -}}
 {{- if or .Values.tls.enabled .Values.auth.enabled -}}

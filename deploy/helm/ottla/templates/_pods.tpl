@@ -102,7 +102,7 @@ env:
 {{- $mounts := $values.extraVolumeMounts }}
 {{- if $isController }}{{ $mounts = append $mounts (dict "name" "data" "mountPath" "/ottla-data") }}{{ end }}
 {{- if .hasZoneFile }}{{ $mounts = append $mounts (dict "name" "zones" "mountPath" "/etc/ottla/zones" "readOnly" true) }}{{ end }}
-{{- range $volume, $_ := include "ottla.nodeSecrets" $root | fromJson }}
+{{- range $volume, $_ := include "ottla.nodeSecrets" . | fromJson }}
 {{- $mounts = append $mounts (dict "name" $volume "mountPath" (print "/etc/ottla/" $volume) "readOnly" true) }}
 {{- end }}
 {{- with $mounts }}
@@ -111,13 +111,17 @@ volumeMounts: {{- toYaml . | nindent 2 }}
 resources: {{- toYaml .role.resources | nindent 2 }}
 {{- end }}
 
-{{/* The Secrets that nodes mount below /etc/ottla, as a JSON map from the folder to the Secret. */}}
+{{/* The Secrets that a node mounts below /etc/ottla, as a JSON map from the folder to the Secret. */}}
 {{- define "ottla.nodeSecrets" -}}
 {{- $secrets := dict -}}
+{{- $isBroker := .zone -}}
+{{- with .root -}}
+{{- if and $isBroker (include "ottla.outsideTlsSecret" .) }}{{ $_ := set $secrets "outside-tls" (include "ottla.outsideTlsSecret" .) }}{{ end -}}
 {{- $credentials := .Values.objectStore.credentials -}}
 {{- if .Values.tls.enabled }}{{ $_ := set $secrets "tls" (include "ottla.tlsSecret" .) }}{{ end -}}
 {{- with include "ottla.passwordSecret" . }}{{ $_ := set $secrets "password" . }}{{ end -}}
 {{- if $credentials.googleKeyFile }}{{ $_ := set $secrets "google" $credentials.existingSecret }}{{ end -}}
+{{- end -}}
 {{ toJson $secrets }}
 {{- end }}
 
@@ -222,7 +226,7 @@ spec:
   {{- if .hasZoneFile }}
   {{- $volumes = append $volumes (dict "name" "zones" "configMap" (dict "name" (print (include "ottla.fullname" $root) "-controller-zones"))) }}
   {{- end }}
-  {{- range $volume, $secret := include "ottla.nodeSecrets" $root | fromJson }}
+  {{- range $volume, $secret := include "ottla.nodeSecrets" . | fromJson }}
   {{- $volumes = append $volumes (dict "name" $volume "secret" (dict "secretName" $secret "defaultMode" 0440)) }}
   {{- end }}
   {{- with $volumes }}

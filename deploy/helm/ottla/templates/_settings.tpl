@@ -75,6 +75,10 @@
 {{- $protocols = append $protocols (print "FORWARDED:" $protocol) -}}
 {{- end -}}
 {{- $added := dict "kafka.listeners" $listeners "kafka.listener_protocols" $protocols "kafka.client_zones" $clientZones "kafka.balanced_listeners" $balanced -}}
+{{- range $setting, $file := dict "kafka.listener_certificate_file" "tls.crt" "kafka.listener_key_file" "tls.key" -}}
+{{- $_ := set $added $setting (ternary list (list (print "OUTSIDE:/etc/ottla/outside-tls/" $file)) (empty (include "ottla.outsideTlsSecret" $))) -}}
+{{- end -}}
+{{- if .Values.ipv6 }}{{ $_ := set $all "kafka.ipv6_prefix_length" "128" }}{{ end -}}
 {{- if not .Values.singleNode }}{{ $_ := set $all "kafka.fallback_addresses" (join "," $fallbacks) }}{{ end -}}
 {{- range $name, $items := $added }}{{ $_ := set $all $name (join "," $items) }}{{ end -}}
 {{- $all = merge $all (dict "kafka.listen" (print $any ":9092") "kafka.advertise_domain" (include "ottla.brokerDomain" .)) -}}

@@ -64,3 +64,29 @@ spec:
   ipAddresses: {{ uniq . | toJson }}
   {{- end }}
 {{- end }}
+{{- with .Values.external.issuerRef }}
+{{- $names := list }}
+{{- $addresses := list }}
+{{- range include "ottla.zones" $ | fromJsonArray }}
+{{- if regexMatch "^[0-9.]+$" .externalHost }}
+{{- $addresses = append $addresses .externalHost }}
+{{- else }}
+{{- $names = append $names .externalHost }}
+{{- end }}
+{{- end }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {{- include "ottla.metadata" (list $ "-external") | nindent 2 }}
+spec:
+  secretName: {{ include "ottla.outsideTlsSecret" $ }}
+  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
+  usages: [digital signature, server auth]
+  issuerRef: {{ toJson . }}
+  {{- with $names }}
+  dnsNames: {{ uniq . | toJson }}
+  {{- end }}
+  {{- with $addresses }}
+  ipAddresses: {{ uniq . | toJson }}
+  {{- end }}
+{{- end }}

@@ -29,6 +29,12 @@
 {{- if and (ne $values.external.type "LoadBalancer") (or $values.external.sourceRanges $values.external.loadBalancerClass) }}
 {{- fail "external.sourceRanges and external.loadBalancerClass need external.type=LoadBalancer: unset them, and use a firewall" }}
 {{- end }}
+{{- if and (include "ottla.outsideTlsSecret" .) (or (eq $values.external.type "none") (not $values.tls.enabled)) }}
+{{- fail "external.tlsSecret and external.issuerRef are for outside clients with TLS: set external.type and tls.enabled=true, or unset them" }}
+{{- end }}
+{{- if and $values.external.tlsSecret $values.external.issuerRef }}
+{{- fail "external.tlsSecret and external.issuerRef both provide the outside certificate: unset one" }}
+{{- end }}
 {{- if and $values.users (not $values.auth.enabled) }}
 {{- fail "users need a login: set auth.enabled=true" }}
 {{- end }}
