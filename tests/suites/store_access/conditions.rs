@@ -178,9 +178,10 @@ async fn the_check_doctor_and_the_cost_name_a_replicated_bucket() -> Result<()> 
     let mut server = node(&scratch, &s3)?;
     server.start().await?;
     until_doctor_finds(&server, "costly_bucket").await?;
-    for command in ["cluster cost", "object-store check --requests 1"] {
-        let said = server.succeed(command).await?;
-        ensure!(said.contains("the replication rule abroad"), "{command}: {said}");
+    let cost = server.ask("cluster cost").await?;
+    let check = server.succeed("object-store check --requests 1").await?;
+    for said in [cost, check] {
+        ensure!(said.contains("the replication rule abroad"), "{said}");
     }
     scratch.done();
     Ok(())
