@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use super::budget::GroupMemory;
+use super::churn::{ChurnLog, GroupChurn};
 use super::configs::GroupConfigs;
 use super::error::GroupError;
 use super::loaded_groups::LoadedGroups;
@@ -58,6 +59,7 @@ pub struct GroupCoordinator {
     pub(super) configs: Arc<GroupConfigs>,
     pub(super) memory: GroupMemory,
     pub(super) loaded_groups: Arc<LoadedGroups>,
+    pub(super) churn: Arc<ChurnLog>,
     /// Reads of groups that are not in memory ([`limits::LOOKUPS_AT_ONCE`]).
     pub(super) lookups: Arc<Semaphore>,
     pub(super) stop: Arc<watch::Sender<bool>>,
@@ -94,12 +96,18 @@ impl GroupCoordinator {
             configs,
             memory,
             loaded_groups,
+            churn: Arc::default(),
             lookups,
             stop,
             own_work: WorkAccount::default(),
             member_work: None,
             relay: None,
         }
+    }
+
+    /// The groups whose members have changed lately.
+    pub fn churn(&self) -> Vec<GroupChurn> {
+        self.churn.recent(tokio::time::Instant::now())
     }
 
     /// The same coordinator, for the requests of a member with this account.

@@ -96,6 +96,7 @@
 
 mod action;
 mod budget;
+mod churn;
 pub mod classic;
 pub mod configs;
 pub mod consumer;
@@ -129,6 +130,7 @@ mod writes;
 mod tests;
 
 pub use budget::{Charge, GroupBudget, GroupMemory, MemoryLimit, MemoryPriority};
+pub use churn::GroupChurn;
 pub use configs::GroupConfigs;
 pub use coordinator::{GroupCoordinator, GroupSurroundings, ServingBrokers};
 pub use embedded::{CONSUMER, EmbeddedAssignment};

@@ -207,3 +207,12 @@ const _: () = {
     assert!(INSTANCE_ID_BYTES_MAX <= MOST && PROTOCOL_NAME_BYTES_MAX <= MOST);
     assert!(MEMBER_ID_BYTES_MAX <= MOST && CLIENT_ID_BYTES_MAX <= MOST);
 };
+
+/// The time for which a broker remembers the rebalances of a group.
+pub const CHURN_WINDOW: Duration = Duration::from_secs(600);
+
+/// The groups whose rebalances it remembers.
+pub const CHURN_GROUPS_MAX: usize = 1_000;
+
+/// The remembered changes of one group: 4 MB for all groups.
+pub const CHURN_STEPS_MAX: usize = 64;

@@ -277,6 +277,7 @@ impl GroupCoordinator {
         Some(Box::new(GroupTask {
             group: Some(Box::new(group)),
             work: self.own_work.clone(),
+            churn: self.churn.clone(),
             requests,
             stop,
             writer,

@@ -23,6 +23,7 @@ use tracing::info;
 
 use super::action::{GroupAction, StoreReason, StoredDeletion};
 use super::budget::GroupBudget;
+use super::churn::GroupCensus;
 use super::classic::ClassicGroup;
 use super::configs::GroupConfigs;
 use super::consumer::ConsumerGroup;
@@ -332,6 +333,15 @@ impl GroupMachine {
             GroupProtocol::Consumer(group) => group.metadata(),
         };
         metadata.members.iter().any(|member| *member.member_id == *member_id)
+    }
+
+    /// Its generation, and the number of its members.
+    pub fn census(&self) -> GroupCensus {
+        let (generation, members) = match &self.protocol {
+            GroupProtocol::Classic(group) => (group.generation(), group.member_count()),
+            GroupProtocol::Consumer(group) => (group.epoch(), group.member_count()),
+        };
+        GroupCensus { generation, members }
     }
 
     /// Its state.

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use super::action::GroupAction;
+use super::churn::{ChurnLog, ChurnStep, GroupCensus};
 use super::error::GroupError;
 use super::limits::UNLOAD_AFTER;
 use super::loaded_groups::{GroupStatus, InFlightGuard, LoadedGroups};
@@ -50,6 +51,7 @@ pub(super) struct GroupTask {
     /// `None` during a step on another thread.
     pub group: Option<Box<GroupMachine>>,
     pub work: WorkAccount,
+    pub churn: Arc<ChurnLog>,
     pub requests: mpsc::Receiver<Box<QueuedRequest>>,
     pub stop: watch::Receiver<bool>,
     pub writer: GroupWriter,
@@ -131,8 +133,7 @@ impl GroupTask {
                     self.continue_after(now, finished);
                 }
                 GroupEvent::Timer => {
-                    let is_costly = self.machine().is_costly(None);
-                    Box::pin(self.step(is_costly, GroupMachine::expire_timers)).await;
+                    Box::pin(self.expire_timers()).await;
                 }
                 GroupEvent::Idle => {
                     let (group, author) = (&self.writer.group, self.writer.author);
@@ -181,8 +182,25 @@ impl GroupTask {
         let memory = keeps_memory.then_some(memory);
         let id = self.waiting.add(response, memory);
         let is_costly = self.machine().is_costly(Some(&request));
+        let before = self.machine().census();
         self.step(is_costly, move |machine, now| machine.handle(now, id, request)).await;
+        self.note_churn(before, false);
         in_flight
+    }
+
+    async fn expire_timers(&mut self) {
+        let is_costly = self.machine().is_costly(None);
+        let before = self.machine().census();
+        self.step(is_costly, GroupMachine::expire_timers).await;
+        self.note_churn(before, true);
+    }
+
+    fn note_churn(&mut self, before: GroupCensus, is_timeout: bool) {
+        let after = self.machine().census();
+        if after != before {
+            let step = ChurnStep { at: Instant::now(), before, after, is_timeout };
+            self.churn.note(&self.writer.group, step);
+        }
     }
 
     /// Runs a step of the state machine, and performs its actions.

@@ -174,6 +174,11 @@ impl ClassicGroup {
         self.existence == Existence::Stored
     }
 
+    /// The number of its members.
+    pub(crate) fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
     /// Whether it has no members. A client may have received an id and not joined yet.
     pub fn is_empty(&self) -> bool {
         self.state == ClassicGroupState::Empty

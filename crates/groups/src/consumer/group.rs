@@ -199,6 +199,16 @@ impl ConsumerGroup {
         self.members.get(member_id).is_some()
     }
 
+    /// Its epoch, which every new assignment raises.
+    pub(crate) fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    /// The number of its members.
+    pub(crate) fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
     /// Whether it has no members.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
