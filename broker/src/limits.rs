@@ -119,3 +119,6 @@ const _: () = assert!(
 pub const PARTING_SILENCE: Duration = Duration::from_millis(250);
 const _: () = assert!(SMALL_FRAME_BYTES < OTHER_FRAME_BYTES_MAX);
 const _: () = assert!(FRAME_STALL_PRESSED.as_secs() < FRAME_TIME_PRESSED.as_secs());
+
+/// The parts of one response whose errors are noted for operators. A response may have a million.
+pub const REPORTED_PARTS_MAX: usize = 64;

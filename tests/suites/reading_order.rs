@@ -50,6 +50,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "denied_sequences",
             "record_check",
             "registration",
+            "client_errors",
             "stop",
             "caller",
             "options",

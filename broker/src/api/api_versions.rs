@@ -94,6 +94,7 @@ pub(crate) fn answer(
     }
     let body = request.decode()?;
     caller.software = software(&body);
+    service.note_greeting(caller);
     Ok(supported_apis(caller, request.version, &body, level))
 }
 

@@ -27,7 +27,8 @@ use uuid::Uuid;
 use super::{Handler, list_response};
 use crate::errors::KafkaError as _;
 use crate::request::{
-    self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext, client_timeout,
+    self, ApiResponse, CloseConnection, ErrorCodes, PartError, PendingResponse, RequestContext,
+    ResponsePart, client_timeout,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -90,6 +91,11 @@ impl ErrorCodes for CreateTopicsResponse {
 impl ErrorCodes for CreatableTopicResult {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         count(self.error_code);
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        let part = ResponsePart::topic(&self.name);
+        note(PartError { code: self.error_code, part, message: self.error_message.as_deref() });
     }
 }
 

@@ -21,7 +21,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_groups::Coordinators;
+use ottla_groups::{Coordinators, GroupError};
 use ottla_model::AclOperation;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
@@ -29,7 +29,7 @@ use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::limits;
 use crate::request::text::{kafka_text, text};
-use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::FindCoordinator,
@@ -87,6 +87,17 @@ impl ErrorCodes for FindCoordinatorResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         count(self.error_code);
         self.coordinators.iter().for_each(|coordinator| count(coordinator.error_code));
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        note(ResponsePart::Whole.with(self.error_code));
+        for coordinator in &self.coordinators {
+            // Other keys may be transactional ids, which not every operator may see.
+            let is_group = coordinator.error_code == errors::group(GroupError::Denied).code();
+            let part =
+                if is_group { ResponsePart::Group(&coordinator.key) } else { ResponsePart::Whole };
+            note(part.with(coordinator.error_code));
+        }
     }
 }
 

@@ -37,7 +37,7 @@ use ottla_storage::read::IsolationLevel;
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
-use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListOffsets,
@@ -96,6 +96,13 @@ impl ErrorCodes for ListOffsetsResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.for_each(|partition| count(partition.error_code));
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        for topic in &self.topics {
+            let part = ResponsePart::topic(&topic.name);
+            topic.partitions.iter().for_each(|partition| note(part.with(partition.error_code)));
+        }
     }
 }
 

@@ -45,8 +45,8 @@ use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{
-    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
-    RequestContext,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PartError, PendingResponse,
+    RequestContext, ResponsePart,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -130,6 +130,16 @@ impl ErrorCodes for MetadataResponse {
         for topic in &self.topics {
             count(topic.error_code);
             topic.partitions.iter().for_each(|partition| count(partition.error_code));
+        }
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        note(ResponsePart::Whole.with(self.error_code));
+        for topic in &self.topics {
+            let name = topic.name.as_ref().map_or(&[][..], |name| name.as_bytes());
+            let part = ResponsePart::Topic(name, topic.topic_id.as_u128());
+            note(part.with(topic.error_code));
+            topic.partitions.iter().for_each(|partition| note(part.with(partition.error_code)));
         }
     }
 }

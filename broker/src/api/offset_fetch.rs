@@ -57,7 +57,7 @@ use super::Handler;
 use super::offset_commit::topic_id;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, text};
-use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetFetch,
@@ -134,6 +134,18 @@ impl ErrorCodes for OffsetFetchResponse {
             count(group.error_code);
             let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.for_each(|partition| count(partition.error_code));
+        }
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        note(ResponsePart::Whole.with(self.error_code));
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.for_each(|partition| note(ResponsePart::Whole.with(partition.error_code)));
+        for group in &self.groups {
+            let part = ResponsePart::Group(&group.group_id);
+            note(part.with(group.error_code));
+            let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.for_each(|partition| note(part.with(partition.error_code)));
         }
     }
 }

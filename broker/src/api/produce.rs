@@ -51,8 +51,8 @@ use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{
-    ApiResponse, CloseConnection, ErrorCodes, HandlerFuture, PendingResponse, RequestContext,
-    client_timeout,
+    ApiResponse, CloseConnection, ErrorCodes, HandlerFuture, PartError, PendingResponse,
+    RequestContext, ResponsePart, client_timeout,
 };
 
 /// The first version whose clients know zstd.
@@ -153,8 +153,12 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
     } else {
         Ok(PendingResponse::Silent(Box::pin(async move {
             let _held = held;
-            let failed = pending.outcomes().await.iter().flatten().any(|(_, batch)| batch.is_err());
-            if failed { Err(FAILED_WITHOUT_ACKS) } else { Ok(()) }
+            let outcomes = pending.outcomes().await;
+            if outcomes.iter().flatten().all(|(_, batch)| batch.is_ok()) {
+                return Ok(());
+            }
+            encoder.report_errors(&response(names, outcomes, version));
+            Err(FAILED_WITHOUT_ACKS)
         })))
     }
 }
@@ -298,6 +302,19 @@ impl ErrorCodes for ProduceResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         let partitions = self.responses.iter().flat_map(|topic| &topic.partition_responses);
         partitions.for_each(|partition| count(partition.error_code));
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        for topic in &self.responses {
+            let part = ResponsePart::Topic(topic.name.as_bytes(), topic.topic_id.as_u128());
+            for partition in &topic.partition_responses {
+                note(PartError {
+                    code: partition.error_code,
+                    part,
+                    message: partition.error_message.as_deref(),
+                });
+            }
+        }
     }
 }
 

@@ -205,6 +205,20 @@ impl From<FrameError> for ConnectionEnd {
 }
 
 impl ConnectionEnd {
+    /// Its name among the errors of clients; `None` for an end that healthy clients have.
+    fn client_error(&self) -> Option<&'static str> {
+        match self {
+            Self::Closed | Self::Io(_) | Self::Drained | Self::SessionLost | Self::Idle => None,
+            Self::SessionEnded(_) | Self::LoginTimedOut => None,
+            Self::Unauthenticated(_) | Self::LoginFailed(_) | Self::LoginUnavailable(_) => {
+                Some("LoginFailed")
+            }
+            Self::SlowReader | Self::Evicted | Self::Frame(_) | Self::Request(_) => {
+                Some("ConnectionClosed")
+            }
+        }
+    }
+
     /// The label of the metric; `None` when the client closed.
     fn reason(&self) -> Option<&'static str> {
         match self {
@@ -286,6 +300,9 @@ pub(crate) async fn serve(
         metrics.kafka.connections_closed.with([reason]).inc();
     }
     log::ended(&info, &end);
+    if let Some(error) = end.client_error() {
+        service.client_errors().note_connection((&info.caller).into(), error, &end.to_string());
+    }
 }
 
 /// Counts the connection as open until it is dropped, also by a panic.

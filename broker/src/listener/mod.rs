@@ -21,6 +21,7 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, select_all};
 use ottla_env::net::{Bound, Listener, Socket};
 use ottla_model::ClientKey;
+use ottla_service::client_errors::ErrorClient;
 use ottla_service::stop::StopPhase;
 use ottla_service::{ListenerOptions, Service};
 use tokio::task::{Id, JoinError, JoinSet};
@@ -247,6 +248,8 @@ impl Connections {
         };
         if let Some(setting) = no_room {
             self.service.metrics().kafka.connections_closed.with(["too_many"]).inc();
+            let errors = self.service.client_errors();
+            errors.note_connection(ErrorClient::at(ip), "TooManyConnections", setting);
             let is_log_due =
                 |logged: Instant| logged.elapsed() >= limits::CONNECTION_REFUSAL_LOG_INTERVAL;
             if self.refusal_logged.is_none_or(is_log_due) {

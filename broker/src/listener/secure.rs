@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_env::net::Socket;
 use ottla_model::{Principal, SecurityProtocol};
+use ottla_service::client_errors::ErrorClient;
 use ottla_service::stop::StopPhase;
 use ottla_service::{Caller, ListenerOptions, Service};
 use ottla_telemetry::metrics::Gauge;
@@ -106,6 +107,8 @@ fn refused(
         HandshakeError::TooLong | HandshakeError::Protocol(_) => closing!(error),
     }
     service.metrics().kafka.connections_closed.with(["tls"]).inc();
+    let reason = format!("listener {listener}, {}: {error}", options.protocol);
+    service.client_errors().note_connection(ErrorClient::at(client.ip()), "TlsFailed", &reason);
 }
 
 /// Waits until the client's certificate is not trusted any more, and logs that. Pends for ever without one.

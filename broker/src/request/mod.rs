@@ -8,6 +8,7 @@
 mod close;
 mod memory;
 mod received;
+mod reported_errors;
 mod response;
 mod response_memory;
 pub(crate) mod text;
@@ -15,6 +16,7 @@ pub(crate) mod text;
 pub(crate) use close::CloseConnection;
 pub(crate) use memory::RequestMemory;
 pub(crate) use received::ReceivedRequest;
+pub(crate) use reported_errors::{PartError, ResponsePart};
 pub(crate) use response::{
     ApiResponse, EncodedResponse, ErrorCodes, PendingResponse, ResponseEncoder, throttle_time_ms,
 };

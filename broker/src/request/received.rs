@@ -14,6 +14,7 @@ use ottla_wire::request::{self, RequestHead};
 use tokio::time::Instant;
 
 use super::CloseConnection;
+use super::reported_errors::{ErrorReporter, RequestSender, group_of};
 use super::response::ResponseEncoder;
 use crate::limits;
 
@@ -36,6 +37,8 @@ pub(crate) struct ReceivedRequest {
     pub quotas: Option<Arc<QuotaTicket>>,
     /// The time when the frame was complete.
     pub arrival: Instant,
+    /// `None` for a forwarded request, whose errors its first broker notes.
+    pub sender: Option<RequestSender>,
 }
 
 impl ReceivedRequest {
@@ -63,7 +66,9 @@ impl ReceivedRequest {
         let client_id = request::take_client_id(&mut frame, flexible)?.unwrap_or_default();
         caller.note_client_id(&client_id);
         caller.api = api.name;
-        request.with_body(frame)
+        let request = request.with_body(frame)?;
+        let group = group_of(api, version, &request.body);
+        Ok(Self { sender: Some(RequestSender { client: (&*caller).into(), group }), ..request })
     }
 
     /// A request without a header, in a version that is served.
@@ -83,6 +88,7 @@ impl ReceivedRequest {
 
             quotas: None,
             arrival,
+            sender: None,
         }
     }
 
@@ -139,12 +145,14 @@ impl ReceivedRequest {
     /// The encoder of the response, which outlives the request.
     pub fn encoder(&self, service: &Service) -> ResponseEncoder {
         let Self { api, version, correlation_id, .. } = *self;
+        let reporter = |sender| ErrorReporter { table: service.client_errors().clone(), sender };
         ResponseEncoder {
             api,
             version,
             correlation_id,
             quotas: self.quotas.clone(),
             metrics: service.metrics().clone(),
+            reporter: self.sender.clone().map(reporter),
         }
     }
 }

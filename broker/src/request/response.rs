@@ -14,6 +14,7 @@ use ottla_wire::fetch_response::FetchResponse;
 use ottla_wire::response::{EncodeError, Frame};
 use ottla_wire::share_fetch_response::SharedRecords;
 
+use super::reported_errors::{ErrorReporter, PartError, ResponsePart};
 use super::{CloseConnection, ResponseMemory};
 use crate::errors;
 
@@ -44,6 +45,11 @@ pub(crate) struct EncodedResponse {
 pub(crate) trait ErrorCodes {
     /// Calls `count` with every code of the response, 0 included.
     fn for_each_code(&self, count: &mut dyn FnMut(i16));
+
+    /// The same with the topic or group of each code, where the request may name several.
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        self.for_each_code(&mut |code| note(ResponsePart::Whole.with(code)));
+    }
 }
 
 /// The response of an API. Every API can be refused and throttled.
@@ -89,6 +95,7 @@ pub(crate) struct ResponseEncoder {
     pub correlation_id: i32,
     pub(super) quotas: Option<Arc<QuotaTicket>>,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) reporter: Option<ErrorReporter>,
 }
 
 impl ResponseEncoder {
@@ -164,13 +171,25 @@ impl ResponseEncoder {
         Frame::with_header(self.correlation_id, true, response.encode(self.throttle_time_ms()))
     }
 
-    /// Counts the errors of a response, or of a part of one, in the metrics.
+    /// Counts the errors of a response, or of a part of one, in the metrics and for its client.
     pub fn count_errors(&self, response: &dyn ErrorCodes) {
+        let mut has_errors = false;
         response.for_each_code(&mut |code| {
             if code != 0 {
                 let error = errors::label(code);
                 self.metrics.kafka.errors.with([self.api.name, &error]).inc();
+                has_errors = true;
             }
         });
+        if has_errors {
+            self.report_errors(response);
+        }
+    }
+
+    /// Notes the errors of a response for its client.
+    pub fn report_errors(&self, response: &dyn ErrorCodes) {
+        if let Some(reporter) = &self.reporter {
+            reporter.note(self.api, response);
+        }
     }
 }

@@ -9,6 +9,7 @@ use hyper::body::Incoming;
 use ottla_env::delay;
 use ottla_model::ClientKey;
 use ottla_model::admin_port::realm_of;
+use ottla_service::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use ottla_service::{Caller, QuotaUse, Service};
 use ottla_tls::Acceptor;
 use tokio::time::Instant;
@@ -71,13 +72,17 @@ impl HttpConnection {
         let error_type = accepted.filter(|name| media::is_json(name));
         let error_type = error_type.or(api_types.first().copied()).unwrap_or(media::JSON);
         let mut client = self.anonymous.key();
+        let uri = head.uri.clone();
         let admitted = self.admit(&head, served).await;
         let mut response = match (admitted, found) {
             (Ok(caller), Ok(found)) => {
                 client = caller.key();
                 let caller = HttpCaller::new(caller, self, arrival);
-                let result = self.run(found, head, body, caller, accepted).await;
-                result.unwrap_or_else(|error| error.response(error_type))
+                let result = self.run(found, head, body, caller.clone(), accepted).await;
+                result.unwrap_or_else(|error| {
+                    self.note_error(&caller, uri.path(), &error);
+                    error.response(error_type)
+                })
             }
             (Ok(_), Err(miss)) => {
                 drop(body);
@@ -85,6 +90,7 @@ impl HttpConnection {
             }
             (Err(refusal), _) => {
                 drop(body);
+                self.note_error(&self.anonymous, uri.path(), &refusal);
                 refusal.response(error_type)
             }
         };
@@ -103,6 +109,25 @@ impl HttpConnection {
         response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, no_sniffing);
         self.count(served, response.status(), began);
         ClientResponse { response, client }
+    }
+
+    fn note_error(&self, caller: &Caller, path: &str, error: &HttpError) {
+        let persistence = match error.status {
+            // The quotas note their own.
+            StatusCode::TOO_MANY_REQUESTS => return,
+            // Clients look for things that do not exist yet, and send a credential only after a challenge.
+            StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED | StatusCode::SERVICE_UNAVAILABLE => {
+                ErrorPersistence::Routine
+            }
+            _ => ErrorPersistence::Refusal,
+        };
+        let key = ClientErrorKey {
+            client: caller.into(),
+            operation: self.port.api.info.name,
+            error: format!("HTTP {}", error.status.as_u16()),
+            resource: ErrorResource::named("path", path),
+        };
+        self.port.service.client_errors().note(&key, persistence, &error.message);
     }
 
     /// The realm lets a command recognize its cluster before it sends a password.

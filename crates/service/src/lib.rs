@@ -22,11 +22,13 @@
 //! | [`routing`] | the broker that a client should use |
 //! | [`late_requests`], `pauses` | requests that their clients have given up; pauses of this process |
 //! | `producer_ids`, `denied_sequences`, `record_check`, [`registration`] | services with one task each |
+//! | [`client_errors`] | the errors and throttles that clients keep getting |
 //! | [`stop`] | the phases of a stop |
 //! | `caller`, `options`, [`memory_limits`], [`limits`] | the identity of a client; settings; bounds |
 
 pub mod budgets;
 mod caller;
+pub mod client_errors;
 pub mod cluster_settings;
 pub mod configs;
 mod context;

@@ -38,8 +38,8 @@ use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::fetch_sessions::TopicReference;
 use crate::request::{
-    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
-    RequestContext, client_timeout, throttle_time_ms,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PartError, PendingResponse,
+    RequestContext, ResponsePart, client_timeout, throttle_time_ms,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -251,6 +251,14 @@ impl ErrorCodes for FetchResponse {
         count(self.error_code);
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.for_each(|partition| count(partition.error_code));
+    }
+
+    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+        note(ResponsePart::Whole.with(self.error_code));
+        for topic in &self.topics {
+            let part = ResponsePart::Topic(&topic.name, topic.id);
+            topic.partitions.iter().for_each(|partition| note(part.with(partition.error_code)));
+        }
     }
 }
 

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::batches::{BATCH_BYTES, BatchRules, OpenBatch, batches_of};
 use super::retry::{RETRY_PAUSE, RETRY_TIME, is_transient, repeated};
 use super::{GroupConsumer, NewRecord, Partitioner};
+use crate::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::service::{
     Caller, ClientChannel, ClientTopic, CommitTransaction, FollowedRefusals, PartitionsOf,
@@ -342,10 +343,26 @@ impl RecordProducer {
         };
         let outcomes =
             self.service.produce(&self.caller, &self.channel, params).await.outcomes().await;
-        let results = outcomes.into_iter().flatten().map(|(_, outcome)| {
-            outcome.map(|stored| stored.base_offset).map_err(|rejection| rejection.error)
+        let results = outcomes.into_iter().flatten().zip(round).map(|((_, outcome), batch)| {
+            let result = outcome.map(|stored| stored.base_offset);
+            result.map_err(|rejection| rejection.error).inspect_err(|error| self.note(batch, error))
         });
         results.collect()
+    }
+
+    /// A response of HTTP has the errors of records under a status of success, so its front end does not see them.
+    fn note(&self, batch: &SealedBatch, error: &ServiceError) {
+        let key = ClientErrorKey {
+            client: (&self.caller).into(),
+            operation: "Produce",
+            error: format!("{:?}", error.kind),
+            resource: ErrorResource::TopicId(batch.partition.topic),
+        };
+        let persistence = match is_transient(error.kind) {
+            true => ErrorPersistence::Routine,
+            false => ErrorPersistence::Refusal,
+        };
+        self.service.client_errors().note(&key, persistence, error.message());
     }
 }
 

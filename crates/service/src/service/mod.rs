@@ -41,6 +41,7 @@
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `surroundings` | settings, metrics, routes and the stop, for front ends |
 //! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
+//! | `diagnosis` | errors of clients, unstable groups and probes of addresses, for the node's reports |
 //! | `confirmation` | the wait for the archive after a change that is dangerous to undo |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
@@ -53,6 +54,7 @@ mod channel;
 mod cluster;
 mod configs;
 mod confirmation;
+mod diagnosis;
 mod documents;
 mod fetch;
 mod forwarding;
@@ -83,6 +85,7 @@ pub use acls::DeletedAcls;
 pub use channel::ClientChannel;
 pub use channel::ProducerHabits;
 pub use configs::{ConfigReader, ConfigResource, OtherConfigs, ResourceKind};
+pub use diagnosis::ExpectedProbe;
 pub use documents::{DocumentCommitError, DocumentTransaction};
 pub use fetch::LongPolls;
 pub use fetch::{
@@ -144,6 +147,7 @@ use tokio::time::Instant;
 
 use self::resolver::Resolver;
 use crate::caller::Stake;
+use crate::client_errors::ClientErrors;
 use crate::context::Context;
 use crate::late_requests::{FencedControl, RequestFence};
 use crate::security::BrokerSecurity;
@@ -159,6 +163,8 @@ pub struct Service {
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
     traffic: Arc<traffic::BrokerTraffic>,
+    client_errors: Arc<ClientErrors>,
+    probes: Arc<diagnosis::AwaitedProbes>,
     share: Arc<ShareDelivery>,
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
@@ -178,8 +184,10 @@ impl Service {
         earlier_releases: &'static dyn EarlierReleases,
         fence: RequestFence,
     ) -> Self {
+        let client_errors = Arc::<ClientErrors>::default();
+        let tables = security.store.subscribe();
         let quotas =
-            Arc::new(QuotaLedger::new(security.store.subscribe(), context.metrics.clone()));
+            Arc::new(QuotaLedger::new(tables, context.metrics.clone(), client_errors.clone()));
         Self {
             share: Arc::new(ShareDelivery::new(context.clone())),
             context,
@@ -187,6 +195,8 @@ impl Service {
             quotas,
             channels: Arc::default(),
             traffic: Arc::default(),
+            client_errors,
+            probes: Arc::default(),
             peers: zone.map(|member| member.peers.clone()),
             offered: zone.map(|member| member.services.clone()),
             earlier_releases,

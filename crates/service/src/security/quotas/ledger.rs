@@ -19,6 +19,7 @@ use super::account::{QuotaAccount, QuotaLimit};
 use super::limits;
 use super::rules::{self, QuotaSharers};
 use crate::caller::Caller;
+use crate::client_errors::{ClientErrors, ErrorClient};
 
 /// The quotas of one broker. It enforces none before the tables are loaded, for which a broker's start waits.
 pub(crate) struct QuotaLedger {
@@ -27,6 +28,7 @@ pub(crate) struct QuotaLedger {
     /// The connection rates of named addresses, with the revision of the quotas that they are from.
     addresses: Mutex<(Option<u64>, BTreeMap<IpAddr, f64>)>,
     metrics: Arc<Metrics>,
+    errors: Arc<ClientErrors>,
 }
 
 #[derive(Default)]
@@ -37,8 +39,8 @@ struct QuotaAccounts {
 }
 
 impl QuotaLedger {
-    pub fn new(tables: SecurityWatch, metrics: Arc<Metrics>) -> Self {
-        Self { tables, accounts: Mutex::default(), addresses: Mutex::default(), metrics }
+    pub fn new(tables: SecurityWatch, metrics: Arc<Metrics>, errors: Arc<ClientErrors>) -> Self {
+        Self { tables, accounts: Mutex::default(), addresses: Mutex::default(), metrics, errors }
     }
 
     /// Charges a new connection. Returns its wait; `None` when it must be closed.
@@ -49,7 +51,7 @@ impl QuotaLedger {
         let limit = self.limit(KIND, QuotaSharers::Address(address), value);
         let wait = limit.try_charge(1.0, limits::CONNECTION_WAIT_MAX).ok();
         if wait != Some(Duration::ZERO) {
-            self.count_throttle(KIND, wait.unwrap_or_default());
+            self.count_throttle(ErrorClient::at(address), KIND, wait.unwrap_or_default());
         }
         wait
     }
@@ -65,7 +67,11 @@ impl QuotaLedger {
 
     /// The time for which a client should not use a quota.
     pub fn pause(&self, caller: &Caller, kind: QuotaKind) -> Duration {
-        self.limit_of(caller, kind).map_or(Duration::ZERO, |limit| limit.pause())
+        let pause = self.limit_of(caller, kind).map_or(Duration::ZERO, |limit| limit.pause());
+        if !pause.is_zero() {
+            self.errors.note_throttle(caller.into(), kind.name());
+        }
+        pause
     }
 
     /// Charges bytes that were read for a client.
@@ -92,7 +98,8 @@ impl QuotaLedger {
         Some(self.limit(kind, sharers, value))
     }
 
-    pub(super) fn count_throttle(&self, kind: QuotaKind, pause: Duration) {
+    pub(super) fn count_throttle(&self, client: ErrorClient, kind: QuotaKind, pause: Duration) {
+        self.errors.note_throttle(client, kind.name());
         self.metrics.security().throttles.with([kind.name()]).inc();
         self.metrics.security().throttle_seconds.add(pause);
     }

@@ -15,6 +15,7 @@ use super::account::{ExpectedCost, QuotaLimit, QuotaTurn};
 use super::ledger::QuotaLedger;
 use super::limits;
 use crate::caller::Caller;
+use crate::client_errors::ErrorClient;
 use crate::limits::THROTTLE_MAX;
 
 /// The quota that a request uses besides `request_percentage`.
@@ -126,6 +127,7 @@ impl QuotaMeter {
         };
         (limits.request.is_some() || demanded.is_some()).then(|| QuotaTicket {
             ledger: self.ledger.clone(),
+            client: caller.into(),
             usage: self.usage.clone(),
             request: limits.request.clone(),
             demanded,
@@ -139,6 +141,7 @@ impl QuotaMeter {
 /// The quotas of one admitted request, until its response is encoded.
 pub struct QuotaTicket {
     ledger: Arc<QuotaLedger>,
+    client: ErrorClient,
     usage: Arc<ConnectionUsage>,
     /// Its `request_percentage`.
     request: Option<QuotaLimit>,
@@ -179,18 +182,19 @@ impl QuotaTicket {
         let Some((pause, kind)) = pauses.max() else { return Duration::ZERO };
         let pause = pause.min(THROTTLE_MAX);
         if !pause.is_zero() && !self.has_waited {
-            self.ledger.count_throttle(kind, pause);
+            self.ledger.count_throttle(self.client.clone(), kind, pause);
         }
         pause
     }
 
     async fn wait(&mut self, demand: QuotaDemand, may_overdraw: bool) {
-        let Self { ledger, usage, request, demanded, admitted, has_waited, expected } = self;
+        let Self { ledger, client, usage, request, demanded, admitted, has_waited, expected } =
+            self;
         let mut note = |limit: &QuotaLimit, turn: &QuotaTurn<'_>| {
             let began = std::mem::replace(admitted, Instant::now());
             if turn.has_waited {
                 *has_waited = true;
-                ledger.count_throttle(limit.kind(), began.elapsed());
+                ledger.count_throttle(client.clone(), limit.kind(), began.elapsed());
             }
         };
         if let Some(limit) = request {

@@ -33,7 +33,10 @@ struct Books {
 impl Books {
     fn with(entity: QuotaEntity, kind: QuotaKind, value: f64) -> Self {
         let (tables, followed) = watch::channel(Some(Arc::default()));
-        let books = Self { tables, ledger: Arc::new(QuotaLedger::new(followed, Metrics::new())) };
+        let books = Self {
+            tables,
+            ledger: Arc::new(QuotaLedger::new(followed, Metrics::new(), Arc::default())),
+        };
         books.set(entity, kind, Some(value));
         books
     }

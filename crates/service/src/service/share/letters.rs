@@ -19,6 +19,7 @@ use ottla_storage::read::ReadError;
 use tokio::sync::Mutex;
 
 use super::letter_batch::{LetterBatch, LetterOrigin, Omission};
+use crate::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{
     AclOperation, Caller, IsolationLevel, QuotaUse, Service, ServiceError,
@@ -97,7 +98,7 @@ impl Service {
             let mut writes = stream::iter(page).map(|due| async move {
                 let written = self.write_as_owner(&due, decompression).await;
                 written.inspect_err(|error| {
-                    self.context.metrics.share().letter_failures.inc();
+                    self.note_letter_failure(&due.group, error);
                     tracing::warn!(group = %due.group, %error, "cannot write dead letters; their partition stalls");
                 })
             }).buffer_unordered(LETTER_WRITES);
@@ -106,6 +107,17 @@ impl Service {
             }
         }
         has_stored
+    }
+
+    fn note_letter_failure(&self, group: &GroupId, error: &ServiceError) {
+        self.context.metrics.share().letter_failures.inc();
+        let key = ClientErrorKey {
+            client: (&self.own_caller(CLIENT_ID)).into(),
+            operation: "DeadLetters",
+            error: "DeadLetterNotWritten".to_owned(),
+            resource: ErrorResource::named("group", group.as_str()),
+        };
+        self.client_errors.note(&key, ErrorPersistence::Refusal, &error.to_string());
     }
 
     /// Returns `false` if the letters have to wait for a quota, or for this broker to know their present configs.
