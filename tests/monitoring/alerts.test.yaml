@@ -365,6 +365,58 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="group_loses_records"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaGroupLosesRecords, eval_time: 11m}
+      - alertname: OttlaGroupLosesRecords
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: group_loses_records}
+            exp_annotations:
+              summary: Records were deleted before a consumer group committed them.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#group_loses_records
+
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_findings{job="a", id="group_unstable"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaGroupUnhealthy, eval_time: 39m}
+      - alertname: OttlaGroupUnhealthy
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: group_unstable}
+            exp_annotations:
+              summary: A consumer group keeps rebalancing or falling behind.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#group_unstable
+
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_findings{job="a", id="client_failing"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaClientFailing, eval_time: 39m}
+      - alertname: OttlaClientFailing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: client_failing}
+            exp_annotations:
+              summary: A client keeps getting an error.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#client_failing
+
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_findings{job="a", id="wrong_address"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaWrongAddress, eval_time: 14m}
+      - alertname: OttlaWrongAddress
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: wrong_address}
+            exp_annotations:
+              summary: A broker advertises the address of another one.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#wrong_address
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="transaction_stuck"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaTransactionStuck, eval_time: 14m}

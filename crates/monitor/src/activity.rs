@@ -11,6 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::client_failure::ClientFailure;
+
 /// The metrics in an activity: each with its key there, and the label whose value follows the key after a dot.
 const SAMPLED: [(&str, &str, &str); 14] = [
     ("ottla_objectstore_requests_total", "store", "op"),
@@ -45,6 +47,10 @@ pub struct NodeActivity {
     pub topics: Vec<(u128, [u64; 3])>,
     /// The clients that a finding may name.
     pub clients: Vec<ConnectedClient>,
+    /// The errors that clients keep getting.
+    pub failures: Vec<ClientFailure>,
+    /// The groups whose members keep changing.
+    pub unstable_groups: Vec<MemberChanges>,
     /// A broker's inline budget, in bytes per second.
     pub inline_budget: u64,
     /// The rate that all its small batches would need.
@@ -60,6 +66,40 @@ pub struct NodeActivity {
 impl NodeActivity {
     pub(crate) fn value(&self, key: &str) -> f64 {
         self.values.get(key).copied().unwrap_or_default()
+    }
+}
+
+/// The recent changes of a group's members, as its coordinator has counted them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberChanges {
+    /// The group's id.
+    pub group: String,
+    /// New generations or epochs.
+    pub rebalances: usize,
+    /// Members that have joined.
+    pub joined: usize,
+    /// Members that have left by a request.
+    pub left: usize,
+    /// Members that were removed after a time-out.
+    pub evicted: usize,
+    /// The time between the first change and the last.
+    pub seconds: u64,
+    /// The time since the last one.
+    pub calm_seconds: u64,
+}
+
+impl MemberChanges {
+    /// Whether they are more than a group's start, growth or end explains, and have not stopped.
+    pub fn are_unusual(&self) -> bool {
+        const REBALANCES_MIN: usize = 6;
+        const EVICTIONS_MIN: usize = 3;
+        const SECONDS_MIN: u64 = 30;
+        let growth = self.joined.abs_diff(self.left + self.evicted);
+        let is_repeated = self.rebalances.saturating_sub(growth) >= REBALANCES_MIN
+            || self.evicted.min(self.joined).min(self.rebalances) >= EVICTIONS_MIN;
+        let usual_pause = self.seconds / self.rebalances.max(1) as u64;
+        let has_stopped = self.calm_seconds >= SECONDS_MIN.max(3 * usual_pause);
+        is_repeated && self.seconds >= SECONDS_MIN && !has_stopped
     }
 }
 

@@ -21,6 +21,8 @@ use crate::{ClusterReport, ClusterReporter};
 pub enum NodeRequest {
     /// A list of [`ConnectedClient`](crate::activity::ConnectedClient).
     Clients,
+    /// A list of [`ClientFailure`](crate::client_failure::ClientFailure). An earlier release refuses it.
+    ClientFailures,
     /// [`NodeDiagnostics`].
     Diagnostics,
     /// Overrides the log filter. The reply has the node's id, or none if another node is meant.

@@ -5,6 +5,7 @@
 //! | [`health`] | the engine of findings: facts of this moment, the catalog, and the ranking |
 //! | [`observer`] | the leader's task for all that needs time: lag, rates, cost, and their findings |
 //! | [`activity`] | one node's traffic, for the observer |
+//! | [`client_failure`] | an error that a client keeps getting, and its remedy |
 //! | [`inspection`] | requests that a node relays to other nodes and to the observer |
 //! | [`push`] | OTLP and StatsD |
 //! | `cluster_report`, `controller_roll`, [`prices`] | the members of a cluster; list prices |
@@ -13,6 +14,7 @@
 //! nor brokers: the node passes their parts in.
 
 pub mod activity;
+pub mod client_failure;
 mod cluster_report;
 mod controller_roll;
 pub mod health;

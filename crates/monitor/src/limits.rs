@@ -29,6 +29,9 @@ pub const FIRST_OBSERVATION_WAIT: Duration = Duration::from_secs(2);
 /// The committed offsets that an observation holds: about 100 MB.
 pub const OBSERVED_OFFSETS_MAX: usize = 1_000_000;
 
+/// The groups with lag for which one observation reads the progress of a share group.
+pub const SHARE_QUERIES_MAX: usize = 1_000;
+
 /// The points of a plot: an hour at the default interval.
 pub const HISTORY_POINTS_MAX: usize = 360;
 
@@ -43,6 +46,9 @@ pub const LISTED_CLIENTS_MAX: usize = 5_000;
 
 /// The clients that one broker names for findings.
 pub const NOTABLE_CLIENTS_MAX: usize = 100;
+
+/// The failures of clients, and the unstable groups, that one broker names for findings.
+pub const NOTABLE_FAILURES_MAX: usize = 200;
 
 /// The observer's findings with one id, the worst first.
 pub const FINDINGS_PER_ID_MAX: usize = 20;

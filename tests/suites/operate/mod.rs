@@ -1,5 +1,6 @@
 //! The tools of an operator: `doctor`, alerts, runbooks, dashboards, pushed metrics and the console.
 
+mod client_faults;
 mod commands;
 mod console;
 mod drills;

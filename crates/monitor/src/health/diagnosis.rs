@@ -1,7 +1,8 @@
 //! All findings together: ranked for `ottla doctor` and the console, and divided for `ottla cluster health`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_model::quoted;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -66,8 +67,8 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// All that the facts show.
     pub fn of(facts: &ClusterFacts) -> Self {
-        let skew = version_skew(facts).into_iter().collect();
-        Self::ranked([findings(facts), warnings(facts), facts.observed.clone(), skew].concat())
+        let notices = version_skew(facts).into_iter().chain(quorum_in_one_zone(facts)).collect();
+        Self::ranked([findings(facts), warnings(facts), facts.observed.clone(), notices].concat())
     }
 
     /// Ranks findings. Those with one id keep their order.
@@ -99,5 +100,35 @@ fn version_skew(facts: &ClusterFacts) -> Option<Finding> {
         let evidence = nodes.iter().map(|(version, at)| format!("{version} at {}", at.join(", ")));
         Finding::new("version_skew", None, message, "finish the rolling upgrade")
             .with_evidence(evidence)
+    })
+}
+
+/// Finds a zone that has too many of the voters to be lost, in a cluster with several zones.
+fn quorum_in_one_zone(facts: &ClusterFacts) -> Option<Finding> {
+    let reports = facts.reports();
+    let zone_of = |node: i32| Some(reports.get(&node)?.process.as_ref()?.zone.as_str());
+    let zones: BTreeSet<&str> = reports.keys().filter_map(|node| zone_of(*node)).collect();
+    let members = &facts.leader.as_ref().ok()?.cluster.controllers;
+    let voters: Vec<_> = members.iter().filter(|member| member.role != "learner").collect();
+    let mut by_zone: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for node in voters.iter().filter_map(|voter| voter.node) {
+        if let Some(zone) = zone_of(node).filter(|zone| !zone.is_empty()) {
+            by_zone.entry(zone).or_default().push(node.to_string());
+        }
+    }
+    let (zone, nodes) = by_zone.iter().max_by_key(|(_, nodes)| nodes.len())?;
+    let has_other_zones = zones.iter().any(|other| !other.is_empty() && other != zone);
+    (voters.len() >= 3 && 2 * nodes.len() >= voters.len() && has_other_zones).then(|| {
+        let message = format!(
+            "zone {} has {} of {} voters, so its loss stops all writes",
+            quoted(zone),
+            nodes.len(),
+            voters.len()
+        );
+        let evidence = by_zone.iter().map(|(zone, nodes)| {
+            format!("zone {}: controllers {}", quoted(zone), nodes.join(", "))
+        });
+        let remedy = "replace these controllers, one at a time, until they are in three zones";
+        Finding::new("quorum_in_one_zone", None, message, remedy).with_evidence(evidence)
     })
 }

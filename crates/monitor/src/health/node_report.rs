@@ -27,6 +27,9 @@ use crate::limits::NODE_REPORT_TIME_MAX;
 pub struct NodeQuestion {
     /// The node probes its object store first.
     pub probes_store: bool,
+    /// The node connects to its advertised addresses first.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub probes_addresses: bool,
     /// The report has the node's usage.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub with_usage: bool,

@@ -9,7 +9,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use ottla_control_api::{CallError, ControlPlane, SURVEY_PAGE, SurveyedGroup, SurveyedOffset};
+use ottla_control_api::{
+    CallError, ControlPlane, SURVEY_PAGE, ShareProgress, SurveyedGroup, SurveyedOffset,
+};
 use ottla_model::GroupId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,7 +19,7 @@ use tokio::time::Instant;
 
 use super::topics::ObservedTopics;
 use super::{ObserverOptions, extended};
-use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX};
+use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX, SHARE_QUERIES_MAX};
 
 /// So many unread offsets at the end of an idle partition may all be markers of transactions.
 const MARKERS_MAX: i64 = 8;
@@ -30,6 +32,9 @@ const CONNECT_COMMIT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The longest wait that counts as a group's habit.
 const USUAL_WAIT_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// The time for which a loss of records is reported.
+const LOSS_REPORTED: Duration = Duration::from_secs(10 * 60);
 
 /// A group at the last observation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +87,26 @@ pub(super) struct ObservedOffset {
     waits_since: Option<Instant>,
     /// The length of its wait, if that is too long.
     pub stalled_seconds: Option<u32>,
+    /// The unfinished records of a share group, whose members finish them in any order.
+    unfinished: Option<i64>,
+    /// Whether records wait for their dead letters.
+    pub has_dead_records: bool,
+    /// Whether it has read all records before an open transaction, which the previous observation had too.
+    pub is_behind_transaction: bool,
+}
+
+impl ObservedOffset {
+    /// The lag as `ottla group lag` counts it.
+    pub fn lag(&self) -> i64 {
+        self.unfinished.unwrap_or_else(|| self.surveyed.lag())
+    }
+}
+
+/// A committed offset that the log start has passed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RecordLoss {
+    pub offset: SurveyedOffset,
+    seen: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -91,10 +116,22 @@ pub(super) struct ObservedGroup {
     offsets: Vec<ObservedOffset>,
     /// The longest wait that its latest commits have ended.
     usual_wait: Duration,
-    history: VecDeque<LagPoint>,
+    pub history: VecDeque<LagPoint>,
+    /// Whether it is a share group; `None` until the control plane is asked.
+    pub is_shared: Option<bool>,
+    /// Its latest loss, if that is recent.
+    pub loss: Option<RecordLoss>,
+    /// Whether the settings or its long silence exempt it from findings.
+    pub is_ignored: bool,
 }
 
 impl ObservedGroup {
+    /// Its offset in the partition of another one.
+    fn offset(&self, other: &SurveyedOffset) -> Option<&ObservedOffset> {
+        let at = self.offsets.binary_search_by_key(&other.partition, |one| one.surveyed.partition);
+        at.ok().map(|at| &self.offsets[at])
+    }
+
     /// Its topics, each with its offsets.
     pub fn topics(&self) -> impl Iterator<Item = (&TopicLagFigures, &[ObservedOffset])> {
         self.figures.topics.iter().zip(by_topic(&self.offsets))
@@ -125,15 +162,29 @@ impl ObservedGroups {
         basis: &GroupBasis<'_>,
     ) -> Result<Self, CallError> {
         let (mut groups, mut next) = (Self::default(), Some(String::new()));
+        let mut queries_left = SHARE_QUERIES_MAX;
         while let Some(from) = next {
             let page = control.survey_groups(GroupId(from.into()), SURVEY_PAGE).await?;
             next = page.last().map(|last| format!("{}\0", last.id.as_str()));
-            page.into_iter().for_each(|group| groups.insert(group, basis));
+            for group in page {
+                let mut progress = None;
+                if queries_left > 0 && basis.may_be_shared(&group) {
+                    queries_left -= 1;
+                    progress = Some(control.share_progress(group.id.clone(), None).await?);
+                }
+                groups.insert(group, progress.as_deref(), basis);
+            }
         }
         Ok(groups)
     }
 
-    pub fn insert(&mut self, mut surveyed: SurveyedGroup, basis: &GroupBasis<'_>) {
+    /// `progress` is that of a share group, empty for another group, and `None` if it was not asked for.
+    pub fn insert(
+        &mut self,
+        mut surveyed: SurveyedGroup,
+        progress: Option<&[ShareProgress]>,
+        basis: &GroupBasis<'_>,
+    ) {
         // A topic may be younger than the survey of topics.
         surveyed.offsets.retain(|one| basis.topics.names.contains_key(&one.partition.topic));
         if self.offsets >= OBSERVED_OFFSETS_MAX {
@@ -143,7 +194,8 @@ impl ObservedGroups {
         self.offsets += surveyed.offsets.len().max(1);
         let unknown = ObservedGroup::default();
         let earlier = basis.previous.by_id.get(surveyed.id.as_str()).unwrap_or(&unknown);
-        let mut group = basis.follow(&surveyed, earlier);
+        let mut group = basis.follow(&surveyed, progress.unwrap_or_default(), earlier);
+        group.is_shared = progress.map(|progress| !progress.is_empty()).or(earlier.is_shared);
         if self.plotted < PLOTTED_GROUPS_MAX && surveyed.idle_ms < RETIRED_AFTER_MS {
             let topics = group.figures.topics.iter();
             let lag = topics.clone().map(|one| one.lag).fold(0, i64::saturating_add);
@@ -171,13 +223,41 @@ impl ObservedGroups {
 }
 
 impl GroupBasis<'_> {
-    fn follow(&self, group: &SurveyedGroup, earlier: &ObservedGroup) -> ObservedGroup {
+    /// Whether the group has lag, and is not known to be another kind of group. Only an empty one changes its kind.
+    fn may_be_shared(&self, group: &SurveyedGroup) -> bool {
+        let earlier = self.previous.by_id.get(group.id.as_str());
+        let is_other = earlier.is_some_and(|earlier| {
+            earlier.is_shared == Some(false) && (earlier.figures.members > 0 || group.members == 0)
+        });
+        !is_other && group.offsets.iter().any(|offset| offset.lag() > 0)
+    }
+
+    /// The latest offset whose records were deleted unread. A marker at the end of a partition is never read.
+    fn loss(&self, group: &SurveyedGroup, earlier: &ObservedGroup) -> Option<RecordLoss> {
+        let is_overtaken = |offset: &&SurveyedOffset| {
+            let has_deleted = earlier.offset(offset).map_or(group.members > 0, |before| {
+                before.surveyed.bounds.log_start < offset.bounds.log_start
+            });
+            has_deleted && offset.bounds.log_start.0 - offset.committed.0 > 1
+        };
+        let found = group.offsets.iter().find(is_overtaken);
+        let latest = found.map(|offset| RecordLoss { offset: *offset, seen: self.now });
+        latest.or(earlier.loss).filter(|loss| self.now - loss.seen < LOSS_REPORTED)
+    }
+
+    fn follow(
+        &self,
+        group: &SurveyedGroup,
+        progress: &[ShareProgress],
+        earlier: &ObservedGroup,
+    ) -> ObservedGroup {
         let (patience, mut ended_wait) = (self.patience(group, earlier.usual_wait), None);
         let mut follow = |mut surveyed: SurveyedOffset| {
-            let at = earlier
-                .offsets
-                .binary_search_by_key(&surveyed.partition, |one| one.surveyed.partition);
-            let mut before = at.ok().map(|at| &earlier.offsets[at]);
+            let mut before = earlier.offset(&surveyed);
+            let at = progress.binary_search_by_key(&surveyed.partition, |one| one.partition);
+            let shared = at.ok().map(|at| &progress[at]);
+            let has_dead_records = shared.is_some_and(|shared| shared.dead > 0);
+            let is_blocked = before.is_some_and(|one| is_blocked(&one.surveyed, &surveyed));
             let has_grown = before
                 .is_some_and(|one| one.surveyed.bounds.last_stable < surveyed.bounds.last_stable);
             if let Some(moved) = before.take_if(|one| one.surveyed.committed != surveyed.committed)
@@ -185,7 +265,9 @@ impl GroupBasis<'_> {
                 ended_wait = ended_wait.max(Some(self.now - moved.waits_since.unwrap_or(self.now)));
             }
             let unread = surveyed.unread_below(surveyed.bounds.last_stable);
-            let begins = (has_grown && unread > 1) || (unread > MARKERS_MAX && group.members > 0);
+            let begins = has_dead_records
+                || (has_grown && unread > 1)
+                || (unread > MARKERS_MAX && group.members > 0);
             let waits_since = before
                 .and_then(|one| one.waits_since)
                 .or(begins.then_some(self.now))
@@ -200,12 +282,15 @@ impl GroupBasis<'_> {
                 surveyed,
                 waits_since,
                 stalled_seconds: wait.map(|wait| wait.as_secs() as u32),
+                unfinished: shared.map(|shared| shared.lag.cast_signed()),
+                has_dead_records,
+                is_behind_transaction: is_blocked && unread <= 1,
             }
         };
         let offsets: Vec<ObservedOffset> = group.offsets.iter().map(|one| follow(*one)).collect();
         let topics = by_topic(&offsets).map(|run| TopicLagFigures {
             topic: self.topics.names[&run[0].surveyed.partition.topic].clone(),
-            lag: run.iter().map(|one| one.surveyed.lag()).fold(0, i64::saturating_add),
+            lag: run.iter().map(ObservedOffset::lag).fold(0, i64::saturating_add),
             lag_seconds: seconds_since(
                 run.iter().filter_map(|one| one.surveyed.unread_since_ms).min(),
                 self.time_ms,
@@ -220,7 +305,9 @@ impl GroupBasis<'_> {
             },
             offsets,
             usual_wait: ended_wait.unwrap_or(earlier.usual_wait).min(USUAL_WAIT_MAX),
-            history: VecDeque::new(),
+            loss: self.loss(group, earlier),
+            is_ignored: patience == Duration::MAX,
+            ..ObservedGroup::default()
         }
     }
 
@@ -237,6 +324,12 @@ impl GroupBasis<'_> {
             if id.starts_with("connect-") { CONNECT_COMMIT_INTERVAL } else { Duration::ZERO };
         self.options.stall_time.max(2 * usual_wait.max(known))
     }
+}
+
+/// Whether the same transaction is open in two surveys of a partition.
+fn is_blocked(earlier: &SurveyedOffset, later: &SurveyedOffset) -> bool {
+    let stable = later.bounds.last_stable;
+    earlier.bounds.last_stable == stable && stable < earlier.bounds.high_watermark
 }
 
 fn by_topic(offsets: &[ObservedOffset]) -> impl Iterator<Item = &[ObservedOffset]> {

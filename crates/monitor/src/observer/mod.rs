@@ -14,7 +14,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `groups`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `purge`, `totals` | the figures |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
@@ -22,6 +22,7 @@ mod checks;
 mod groups;
 mod purge;
 mod series;
+mod skew;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -88,6 +89,8 @@ struct Observation {
     /// By node id.
     activities: BTreeMap<i32, NodeActivity>,
     topics: ObservedTopics,
+    /// By topic.
+    hot_partitions: BTreeMap<String, skew::HotPartition>,
     groups: ObservedGroups,
     objects: SurveyedObjects,
     purge: ObservedPurge,
@@ -187,6 +190,7 @@ impl Observer {
         }
         seen.topics = ObservedTopics::survey(control).await?;
         seen.topics.add_traffic(&previous.topics, &seen.activities, options.topics_max);
+        seen.hot_partitions = skew::hot_partitions(&seen, previous);
         let basis = groups::GroupBasis {
             topics: &seen.topics,
             previous: &previous.groups,

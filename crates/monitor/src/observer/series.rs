@@ -127,8 +127,7 @@ fn add_groups(
         exporter.lag_sum.with(labels).set(lag.lag);
         let rows = offsets
             .iter()
-            .map(|one| one.surveyed)
-            .map(|one| (one.partition.index.0, [one.committed.0, one.lag()]));
+            .map(|one| (one.surveyed.partition.index.0, [one.surveyed.committed.0, one.lag()]));
         let (rows, omitted) = by_partition(rows.collect(), &mut left);
         omitted_offsets.add(omitted);
         for (partition, [committed, lag]) in rows {

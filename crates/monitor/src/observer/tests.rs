@@ -6,7 +6,7 @@ use ottla_telemetry::metrics::SampledValue;
 
 use super::groups::GroupBasis;
 use super::*;
-use crate::activity::{ConnectedClient, LatencyCounts};
+use crate::activity::{ConnectedClient, LatencyCounts, MemberChanges};
 
 pub(super) fn options() -> ObserverOptions {
     let [interval, stall_time, transaction_time] = [10, 40, 40].map(Duration::from_secs);
@@ -65,7 +65,7 @@ fn watch(at: impl Fn(i64) -> SurveyedGroup) -> (Vec<i64>, Observation) {
             time_ms: second * 1_000,
             now,
         };
-        seen.groups.insert(at(second), &basis);
+        seen.groups.insert(at(second), None, &basis);
         seen.findings = checks::all(&seen, &options);
         stalled.extend(seen.findings.first().map(|_| second));
     }
@@ -95,6 +95,69 @@ fn a_group_behind_an_open_transaction_is_not_stalled() {
         group
     });
     assert_eq!((stalled.len(), seen.groups.by_id["g"].figures.topics[0].lag), (0, 300));
+}
+
+#[test]
+fn a_group_whose_records_expire_unread_is_reported() {
+    let ids = |log_start: fn(i64) -> i64| {
+        let (_, seen) = watch(|second| {
+            let mut group = group("g", 1, second, second + 1_000);
+            group.offsets[0].bounds.log_start = Offset(log_start(second));
+            group
+        });
+        seen.findings.into_iter().map(|finding| finding.id).collect::<Vec<_>>()
+    };
+    assert_eq!(ids(|second| if second < 100 { 0 } else { 150 }), ["group_loses_records"]);
+    assert!(ids(|second| second + 1).is_empty(), "a marker");
+}
+
+#[test]
+fn a_group_that_commits_is_reported_only_while_its_lag_grows() {
+    let ids = |committed: fn(i64) -> i64| {
+        let (_, seen) = watch(|second| {
+            let mut group = group("g", 1, committed(second), 100 * second);
+            group.offsets[0].unread_since_ms = Some(committed(second) * 10);
+            group
+        });
+        seen.findings.into_iter().map(|finding| finding.id).collect::<Vec<_>>()
+    };
+    assert_eq!(ids(|second| 50 * second), ["group_falling_behind"]);
+    assert!(ids(|second| (100 * second - 9_000).max(second)).is_empty(), "a constant lag");
+    assert!(ids(|second| second / 30 * 3_000).is_empty(), "seldom commits");
+}
+
+#[test]
+fn only_repeated_changes_of_members_are_unusual() {
+    let is_unusual = |[rebalances, joined, left, evicted]: [usize; 4], calm_seconds| {
+        let group = String::new();
+        MemberChanges { group, rebalances, joined, left, evicted, seconds: 90, calm_seconds }
+            .are_unusual()
+    };
+    assert!(is_unusual([12, 7, 6, 0], 5));
+    assert!(is_unusual([5, 4, 0, 3], 5));
+    assert!(!is_unusual([12, 7, 6, 0], 60), "it has stopped");
+    assert!(!is_unusual([20, 20, 0, 0], 5), "a start");
+    assert!(!is_unusual([2, 10, 0, 5], 5), "one machine has failed");
+}
+
+#[test]
+fn a_partition_is_hot_once_it_has_had_most_records_for_long() {
+    let seconds_found = |ends: fn(i64) -> [i64; 3]| {
+        let mut previous = Observation::default();
+        let mut found = Vec::new();
+        for second in (10..=70).step_by(10) {
+            let mut seen = Observation { time_ms: second * 1_000, ..Observation::default() };
+            let partitions = ends(second).map(|end| (bounds(end), 0)).into();
+            seen.topics.insert(SurveyedTopic { partitions, ..topic(1, 3, 0) });
+            seen.hot_partitions = skew::hot_partitions(&seen, &previous);
+            found.extend(checks::all(&seen, &options()).first().map(|_| second));
+            previous = seen;
+        }
+        found
+    };
+    assert_eq!(seconds_found(|second| [second, 100 * second, second]), [50, 60, 70]);
+    assert!(seconds_found(|second| [100 * second; 3]).is_empty());
+    assert!(seconds_found(|second| [0, second, 0]).is_empty(), "a low rate");
 }
 
 #[test]
@@ -140,7 +203,11 @@ fn series_of_100_000_partitions_are_bounded_and_their_sums_are_right() {
     };
     for id in 1..=5_000 {
         let offsets = (0..20).map(|index| offset((id, index), 7, 10)).collect();
-        seen.groups.insert(SurveyedGroup { offsets, ..group(&id.to_string(), 1, 0, 0) }, &basis);
+        seen.groups.insert(
+            SurveyedGroup { offsets, ..group(&id.to_string(), 1, 0, 0) },
+            None,
+            &basis,
+        );
     }
     let (count, sums) = sums(
         &seen,

@@ -18,6 +18,9 @@ pub const PROBE_PAUSE_MIN: Duration = Duration::from_millis(250);
 /// The time between two probes while the store has a fault, so that an idle node notices its end.
 pub const FAULT_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time between two checks of an advertised address that is wrong.
+pub const ADDRESS_CHECK_PAUSE: Duration = Duration::from_secs(60);
+
 /// The time between a node's questions to the leader.
 pub const LEADER_CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 

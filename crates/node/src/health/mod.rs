@@ -5,10 +5,12 @@
 //! | `store_probe` | the object store, when an operator asks and while it has a fault |
 //! | `leader_contact` | that a controller or compactor reaches a leader with a majority |
 //! | `shared_settings` | the settings that must be equal on all nodes |
+//! | `addresses` | that a broker's advertised addresses lead to itself |
 //! | `disk_space` | the free space of a controller's disk |
 //!
 //! Other parts report their faults themselves. All of them meet in `Metrics::faults`.
 
+mod addresses;
 mod disk_space;
 mod leader_contact;
 mod limits;

@@ -3,12 +3,12 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use ottla_config::Role;
 use ottla_model::SOFTWARE_VERSION;
 use ottla_monitor::activity::{ActivitySampler, NodeActivity};
 use ottla_monitor::health::{
-    FaultReport, NodeQuestion, NodeReport, NodeReporter, ProcessReport, own_usage,
+    FaultReport, Finding, NodeQuestion, NodeReport, NodeReporter, ProcessReport, own_usage,
 };
 use ottla_monitor::inspection::{InspectionReply, NodeDiagnostics, NodeRequest, reply};
 use ottla_monitor::limits::LISTED_CLIENTS_MAX;
@@ -20,10 +20,11 @@ use ottla_service::Service;
 use ottla_telemetry::{ActiveFault, FaultKind, Metrics, Program, logs};
 use parking_lot::Mutex;
 
+use super::addresses::AddressCheck;
 use super::disk_space::DiskSpaceWatch;
 use super::shared_settings::shared_settings;
 use super::store_probe::{OVERDUE_PROBE, StoreProbe};
-use super::traffic::{add_traffic, clients};
+use super::traffic::{add_traffic, client_failures, clients};
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::security::SecurityWarnings;
@@ -43,6 +44,7 @@ pub struct OwnHealth {
     options: NodeOptions,
     warnings: SecurityWarnings,
     sampler: Mutex<ActivitySampler>,
+    addresses: AddressCheck,
     /// Weak, because the broker's parts hold the list of services, and that holds this.
     service: OnceLock<Weak<Service>>,
 }
@@ -75,6 +77,7 @@ impl OwnHealth {
             options: options.clone(),
             warnings,
             sampler: Mutex::default(),
+            addresses: AddressCheck::default(),
             service: OnceLock::new(),
         })
     }
@@ -115,6 +118,11 @@ impl OwnHealth {
         activity
     }
 
+    async fn address_findings(&self, question: NodeQuestion) -> Vec<Finding> {
+        let Some(service) = self.service() else { return Vec::new() };
+        self.addresses.findings(&service, question).await
+    }
+
     fn diagnostics(&self) -> NodeDiagnostics {
         let options = &self.options.operator;
         // No line has a secret by intent. The error of a store may repeat a key.
@@ -128,7 +136,9 @@ impl OwnHealth {
 impl NodeReporter for OwnHealth {
     fn report(&self, question: NodeQuestion) -> BoxFuture<'_, NodeReport> {
         Box::pin(async move {
-            let overdue = if question.probes_store { self.probe.request().await } else { None };
+            let probe =
+                async { if question.probes_store { self.probe.request().await } else { None } };
+            let (overdue, of_addresses) = join(probe, self.address_findings(question)).await;
             let mut faults = self.metrics.faults.active();
             // The requests of a hanging store end late, and count only then.
             if let Some(lasted) = overdue
@@ -139,7 +149,9 @@ impl NodeReporter for OwnHealth {
             }
             let faults = faults.iter().map(fault_report).collect();
             let usage = question.with_usage.then(|| own_usage(&self.metrics));
-            let warnings = self.warnings.current().into_iter().chain(self.disk.warning()).collect();
+            let warnings: Vec<Finding> =
+                self.warnings.current().into_iter().chain(self.disk.warning()).collect();
+            let warnings = [warnings, of_addresses].concat();
             let (process, activity) = (
                 Some(Box::new(self.process())),
                 question.takes_activity.then(|| Box::new(self.take_activity())),
@@ -165,6 +177,10 @@ impl NodeReporter for OwnHealth {
                         self.service().map(|service| clients(&service, own)).unwrap_or_default();
                     listed.truncate(LISTED_CLIENTS_MAX);
                     reply(&listed)
+                }
+                NodeRequest::ClientFailures => {
+                    let listed = self.service().map(|service| client_failures(&service, own));
+                    reply(&listed.unwrap_or_default())
                 }
                 NodeRequest::Diagnostics => reply(&self.diagnostics()),
                 NodeRequest::LogFilter { node: Some(other), .. } if other != own => {

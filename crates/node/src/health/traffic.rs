@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_monitor::activity::{ConnectedClient, NodeActivity};
-use ottla_monitor::limits::NOTABLE_CLIENTS_MAX;
+use ottla_monitor::activity::{ConnectedClient, MemberChanges, NodeActivity};
+use ottla_monitor::client_failure::ClientFailure;
+use ottla_monitor::limits::{NOTABLE_CLIENTS_MAX, NOTABLE_FAILURES_MAX};
 use ottla_monitor::observer::is_notable;
+use ottla_service::client_errors::{ClientErrorKey, ErrorResource, LastingError};
 use ottla_service::{ConnectionTraffic, Service};
 
 /// The connections by client, the busiest first.
@@ -41,6 +43,57 @@ pub fn clients(service: &Service, broker: i32) -> Vec<ConnectedClient> {
     clients
 }
 
+/// The errors that clients keep getting. The first of each client precede the second ones, so that a cut hides no client.
+pub fn client_failures(service: &Service, broker: i32) -> Vec<ClientFailure> {
+    let mut errors = service.lasting_errors();
+    let mut listed = BTreeMap::new();
+    errors.sort_by_cached_key(|error| {
+        let earlier: &mut usize = listed.entry(error.key.client.clone()).or_default();
+        std::mem::replace(earlier, *earlier + 1)
+    });
+    errors.into_iter().map(|error| client_failure(error, broker)).collect()
+}
+
+fn client_failure(
+    LastingError { key, detail, count, age }: LastingError,
+    broker: i32,
+) -> ClientFailure {
+    let ClientErrorKey { client, operation, error, resource } = key;
+    let (resource_type, resource) = match resource {
+        ErrorResource::None => ("", String::new()),
+        ErrorResource::Named(kind, name) => (kind, name.to_string()),
+        ErrorResource::TopicId(id) => ("topic", id.to_string()),
+    };
+    let failure = ClientFailure {
+        broker,
+        client_id: client.client_id.to_string(),
+        user: client.principal.to_string(),
+        host: client.host.to_string(),
+        operation: operation.to_owned(),
+        error,
+        resource_type: resource_type.to_owned(),
+        resource,
+        detail,
+        count,
+        seconds: age.as_secs(),
+        ..ClientFailure::default()
+    };
+    failure.explained()
+}
+
+fn unstable_groups(service: &Service) -> Vec<MemberChanges> {
+    let changes = service.group_churn().into_iter().map(|churn| MemberChanges {
+        group: churn.group.as_str().to_owned(),
+        rebalances: churn.rebalances,
+        joined: churn.joined,
+        left: churn.left,
+        evicted: churn.evicted,
+        seconds: churn.span.as_secs(),
+        calm_seconds: churn.silence.as_secs(),
+    });
+    changes.filter(MemberChanges::are_unusual).take(NOTABLE_FAILURES_MAX).collect()
+}
+
 /// Adds the topics and the notable clients of a broker in a zone.
 pub fn add_traffic(activity: &mut NodeActivity, service: &Service, (broker, zone): (i32, &str)) {
     for (topic, counts) in service.take_topic_traffic() {
@@ -58,4 +111,7 @@ pub fn add_traffic(activity: &mut NodeActivity, service: &Service, (broker, zone
     });
     notable.truncate(NOTABLE_CLIENTS_MAX);
     activity.clients = notable;
+    activity.failures = client_failures(service, broker);
+    activity.failures.truncate(NOTABLE_FAILURES_MAX);
+    activity.unstable_groups = unstable_groups(service);
 }

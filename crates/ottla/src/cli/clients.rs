@@ -5,10 +5,11 @@ use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_http::ClientList;
 use ottla_monitor::activity::ConnectedClient;
+use ottla_monitor::client_failure::ClientFailure;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, human_bytes, print_error, print_json, print_rows};
+use crate::output::{OutputFormat, human_bytes, print_error, print_json_with, print_rows};
 use crate::runtime::block_on;
 
 /// The examples in the help of `ottla client`.
@@ -22,7 +23,8 @@ pub const EXAMPLES: &[Examples] = &[
 pub enum ClientCommand {
     /// List the connected clients with their library, zone, user and rates, the busiest first.
     ///
-    /// A client has a row for each broker. Rates are of the last 5 to 20 seconds.
+    /// A client has a row for each broker. Rates are of the last 5 to 20 seconds. The errors and throttles that
+    /// clients keep getting follow on standard error, and are the `failures` of the JSON.
     List {
         /// Only clients with this text in their id, user, host, library or zone.
         #[arg(long, value_name = "TEXT")]
@@ -38,10 +40,10 @@ pub fn run_client(ClientCommand::List { search, node }: &ClientCommand) -> Resul
         "/v1/clients?limit=10000&search={}",
         percent_encoded(search.as_deref().unwrap_or_default())
     );
-    let ClientList { items, total, errors } =
+    let ClientList { items, total, failures, errors } =
         block_on(async { node.address.admin().await?.get(&path).await })?;
     match node.output {
-        OutputFormat::Json => print_json("Client", &items)?,
+        OutputFormat::Json => print_json_with("Client", &items, "failures", &failures)?,
         OutputFormat::Table => {
             let heads = [
                 "CLIENT-ID",
@@ -57,6 +59,7 @@ pub fn run_client(ClientCommand::List { search, node }: &ClientCommand) -> Resul
                 ">BATCH",
             ];
             print_rows(heads, items.iter().map(row))?;
+            failures.iter().for_each(|failure| print_error(&warning(failure)));
         }
     }
     if total > items.len() {
@@ -66,6 +69,15 @@ pub fn run_client(ClientCommand::List { search, node }: &ClientCommand) -> Resul
         ));
     }
     Failure::if_partial(&errors)
+}
+
+fn warning(failure: &ClientFailure) -> String {
+    let ClientFailure { broker, count, seconds, cause, remedy, .. } = failure;
+    format!(
+        "warning: {}: {cause} ({}, {count} times in {seconds} s at broker {broker}); {remedy}",
+        failure.client(),
+        failure.summary()
+    )
 }
 
 fn row(client: &ConnectedClient) -> [String; 11] {

@@ -236,6 +236,38 @@ groups:
           summary: A consumer group commits no offsets while records wait.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#group_stalled
 
+      - alert: OttlaGroupLosesRecords
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="group_loses_records"}) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: Records were deleted before a consumer group committed them.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#group_loses_records
+
+      - alert: OttlaGroupUnhealthy
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"group_unstable|group_falling_behind"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: A consumer group keeps rebalancing or falling behind.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
+
+      - alert: OttlaClientFailing
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="client_failing"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: A client keeps getting an error.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#client_failing
+
+      - alert: OttlaWrongAddress
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="wrong_address"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A broker advertises the address of another one.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#wrong_address
+
       - alert: OttlaTransactionStuck
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="transaction_stuck"}) > 0
         for: 5m

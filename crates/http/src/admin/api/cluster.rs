@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use futures_util::future::join_all;
 use ottla_monitor::activity::ConnectedClient;
+use ottla_monitor::client_failure::ClientFailure;
 use ottla_monitor::health::{Diagnosis, NodeAnswer, NodeQuestion, ProcessReport};
 use ottla_monitor::inspection::{NodeDiagnostics, NodeRequest, ObservedPart};
 use ottla_monitor::observer::{HistoryPoint, StorageFigures};
@@ -19,7 +20,7 @@ use super::{ApiCall, ApiError, ApiResult};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct FindingsQuery {
-    /// Whether every node probes its object store first, which costs it four requests.
+    /// Whether every node probes its object store first, which costs it four requests, and its advertised addresses.
     probe: bool,
 }
 
@@ -66,6 +67,9 @@ pub struct ClientList {
     pub items: Vec<ConnectedClient>,
     /// The number of clients on all pages.
     pub total: usize,
+    /// The errors and throttles that clients keep getting, also clients that cannot connect. `skip` does not apply.
+    #[serde(default)]
+    pub failures: Vec<ClientFailure>,
     /// A line for each node that has not answered.
     pub errors: Vec<String>,
 }
@@ -101,7 +105,11 @@ pub struct LogFilterOutcome {
 }
 
 pub(super) async fn get_findings(call: &ApiCall, query: FindingsQuery) -> ApiResult<Diagnosis> {
-    let question = NodeQuestion { probes_store: query.probe, ..NodeQuestion::default() };
+    let question = NodeQuestion {
+        probes_store: query.probe,
+        probes_addresses: query.probe,
+        ..NodeQuestion::default()
+    };
     let mut diagnosis = Diagnosis::of(&call.reporter().await?.facts(question).await);
     call.shared.gate.redact(&call.user, &call.client, &mut diagnosis.findings);
     Ok(diagnosis)
@@ -165,9 +173,24 @@ pub(super) async fn list_clients(call: &ApiCall, query: ListQuery) -> ApiResult<
     let (lists, errors) = ask_all::<Vec<ConnectedClient>>(call, &NodeRequest::Clients).await?;
     let mut all: Vec<ConnectedClient> = lists.into_iter().flatten().collect();
     all.sort_by(|one, other| other.bytes_per_second().total_cmp(&one.bytes_per_second()));
+    let failures = client_failures(call, &query).await?;
     let ApiList { items, total } =
         query.page(all, |one| [&one.client_id, &one.user, &one.host, &one.library, &one.zone]);
-    Ok(ClientList { items, total, errors })
+    Ok(ClientList { items, total, failures, errors })
+}
+
+async fn client_failures(call: &ApiCall, query: &ListQuery) -> ApiResult<Vec<ClientFailure>> {
+    // They have the names of other users' topics and groups.
+    if call.shared.gate.is_scoped(&call.user) {
+        return Ok(Vec::new());
+    }
+    // A node of an earlier release refuses, and the list of clients names each node that is silent.
+    let (lists, _) = ask_all::<Vec<ClientFailure>>(call, &NodeRequest::ClientFailures).await?;
+    let all: Vec<ClientFailure> = lists.into_iter().flatten().collect();
+    let first_page = ListQuery { search: query.search.clone(), skip: 0, limit: query.limit };
+    let found = first_page
+        .page(all, |one| [&one.client_id, &one.user, &one.host, &one.resource, &one.error]);
+    Ok(found.items)
 }
 
 pub(super) async fn get_diagnostics(

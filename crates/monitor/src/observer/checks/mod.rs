@@ -2,6 +2,7 @@
 
 mod clients;
 mod consumers;
+mod failures;
 mod nodes;
 mod storage;
 mod tables;
@@ -24,7 +25,13 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::purge(seen).into_iter().collect(),
         tables::crowded(seen),
         consumers::stuck_transactions(seen, options),
+        failures::failing_clients(seen),
+        failures::throttled_clients(seen),
+        consumers::unstable_groups(seen),
+        consumers::overtaken_groups(seen),
         consumers::stalled_groups(seen),
+        consumers::slow_groups(seen, options),
+        consumers::hot_partitions(seen, options),
         clients::zones_without_broker(seen),
         clients::cross_zone_traffic(seen).into_iter().collect(),
         clients::defects(seen),
