@@ -27,8 +27,8 @@ use uuid::Uuid;
 use super::{Handler, list_response};
 use crate::errors::KafkaError as _;
 use crate::request::{
-    self, ApiResponse, CloseConnection, ErrorCodes, PartError, PendingResponse, RequestContext,
-    ResponsePart, client_timeout,
+    self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext, ResponsePart,
+    ResponsePartError, client_timeout,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -93,9 +93,13 @@ impl ErrorCodes for CreatableTopicResult {
         count(self.error_code);
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         let part = ResponsePart::topic(&self.name);
-        note(PartError { code: self.error_code, part, message: self.error_message.as_deref() });
+        note(ResponsePartError {
+            code: self.error_code,
+            part,
+            message: self.error_message.as_deref(),
+        });
     }
 }
 

@@ -29,7 +29,7 @@ use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::limits;
 use crate::request::text::{kafka_text, text};
-use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
+use crate::request::{self, ApiResponse, ErrorCodes, ResponsePart, ResponsePartError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::FindCoordinator,
@@ -89,7 +89,7 @@ impl ErrorCodes for FindCoordinatorResponse {
         self.coordinators.iter().for_each(|coordinator| count(coordinator.error_code));
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         note(ResponsePart::Whole.with(self.error_code));
         for coordinator in &self.coordinators {
             // Other keys may be transactional ids, which not every operator may see.

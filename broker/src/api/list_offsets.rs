@@ -37,7 +37,7 @@ use ottla_storage::read::IsolationLevel;
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
-use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
+use crate::request::{self, ApiResponse, ErrorCodes, ResponsePart, ResponsePartError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListOffsets,
@@ -98,7 +98,7 @@ impl ErrorCodes for ListOffsetsResponse {
         partitions.for_each(|partition| count(partition.error_code));
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         for topic in &self.topics {
             let part = ResponsePart::topic(&topic.name);
             topic.partitions.iter().for_each(|partition| note(part.with(partition.error_code)));

@@ -45,8 +45,8 @@ use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{
-    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PartError, PendingResponse,
-    RequestContext, ResponsePart,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
+    RequestContext, ResponsePart, ResponsePartError,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -133,7 +133,7 @@ impl ErrorCodes for MetadataResponse {
         }
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         note(ResponsePart::Whole.with(self.error_code));
         for topic in &self.topics {
             let name = topic.name.as_ref().map_or(&[][..], |name| name.as_bytes());

@@ -57,7 +57,7 @@ use super::Handler;
 use super::offset_commit::topic_id;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, text};
-use crate::request::{self, ApiResponse, ErrorCodes, PartError, ResponsePart};
+use crate::request::{self, ApiResponse, ErrorCodes, ResponsePart, ResponsePartError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetFetch,
@@ -137,7 +137,7 @@ impl ErrorCodes for OffsetFetchResponse {
         }
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         note(ResponsePart::Whole.with(self.error_code));
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.for_each(|partition| note(ResponsePart::Whole.with(partition.error_code)));

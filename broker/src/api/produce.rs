@@ -51,8 +51,8 @@ use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{
-    ApiResponse, CloseConnection, ErrorCodes, HandlerFuture, PartError, PendingResponse,
-    RequestContext, ResponsePart, client_timeout,
+    ApiResponse, CloseConnection, ErrorCodes, HandlerFuture, PendingResponse, RequestContext,
+    ResponsePart, ResponsePartError, client_timeout,
 };
 
 /// The first version whose clients know zstd.
@@ -304,11 +304,11 @@ impl ErrorCodes for ProduceResponse {
         partitions.for_each(|partition| count(partition.error_code));
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         for topic in &self.responses {
             let part = ResponsePart::Topic(topic.name.as_bytes(), topic.topic_id.as_u128());
             for partition in &topic.partition_responses {
-                note(PartError {
+                note(ResponsePartError {
                     code: partition.error_code,
                     part,
                     message: partition.error_message.as_deref(),

@@ -16,7 +16,7 @@ pub(crate) mod text;
 pub(crate) use close::CloseConnection;
 pub(crate) use memory::RequestMemory;
 pub(crate) use received::ReceivedRequest;
-pub(crate) use reported_errors::{PartError, ResponsePart};
+pub(crate) use reported_errors::{ResponsePart, ResponsePartError};
 pub(crate) use response::{
     ApiResponse, EncodedResponse, ErrorCodes, PendingResponse, ResponseEncoder, throttle_time_ms,
 };

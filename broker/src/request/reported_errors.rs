@@ -15,7 +15,7 @@ use crate::{errors, limits};
 
 /// An error code, with the part of the response that has it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PartError<'a> {
+pub(crate) struct ResponsePartError<'a> {
     pub code: i16,
     pub part: ResponsePart<'a>,
     pub message: Option<&'a str>,
@@ -37,8 +37,8 @@ impl<'a> ResponsePart<'a> {
     }
 
     /// An error of this part, without a message.
-    pub fn with(self, code: i16) -> PartError<'a> {
-        PartError { code, part: self, message: None }
+    pub fn with(self, code: i16) -> ResponsePartError<'a> {
+        ResponsePartError { code, part: self, message: None }
     }
 }
 
@@ -76,7 +76,7 @@ impl ErrorReporter {
         });
     }
 
-    fn resource_of(&self, error: PartError<'_>) -> ErrorResource {
+    fn resource_of(&self, error: ResponsePartError<'_>) -> ErrorResource {
         match error.part {
             ResponsePart::Whole => self.sender.group.clone(),
             ResponsePart::Topic([], id) => ErrorResource::TopicId(TopicId(id)),

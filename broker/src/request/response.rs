@@ -14,7 +14,7 @@ use ottla_wire::fetch_response::FetchResponse;
 use ottla_wire::response::{EncodeError, Frame};
 use ottla_wire::share_fetch_response::SharedRecords;
 
-use super::reported_errors::{ErrorReporter, PartError, ResponsePart};
+use super::reported_errors::{ErrorReporter, ResponsePart, ResponsePartError};
 use super::{CloseConnection, ResponseMemory};
 use crate::errors;
 
@@ -47,7 +47,7 @@ pub(crate) trait ErrorCodes {
     fn for_each_code(&self, count: &mut dyn FnMut(i16));
 
     /// The same with the topic or group of each code, where the request may name several.
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         self.for_each_code(&mut |code| note(ResponsePart::Whole.with(code)));
     }
 }

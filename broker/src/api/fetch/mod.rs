@@ -38,8 +38,8 @@ use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::fetch_sessions::TopicReference;
 use crate::request::{
-    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PartError, PendingResponse,
-    RequestContext, ResponsePart, client_timeout, throttle_time_ms,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
+    RequestContext, ResponsePart, ResponsePartError, client_timeout, throttle_time_ms,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -253,7 +253,7 @@ impl ErrorCodes for FetchResponse {
         partitions.for_each(|partition| count(partition.error_code));
     }
 
-    fn for_each_error(&self, note: &mut dyn FnMut(PartError<'_>)) {
+    fn for_each_error(&self, note: &mut dyn FnMut(ResponsePartError<'_>)) {
         note(ResponsePart::Whole.with(self.error_code));
         for topic in &self.topics {
             let part = ResponsePart::Topic(&topic.name, topic.id);
