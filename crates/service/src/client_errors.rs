@@ -248,7 +248,7 @@ impl ErrorShares {
         persistence: ErrorPersistence,
         now: Instant,
     ) -> Option<&mut ErrorHistory> {
-        let client = ClientKey::of_address(key.client.host).with_principal(&key.client.principal);
+        let client = ClientKey::of_peer(key.client.host).with_principal(&key.client.principal);
         if !self.by_client.get(&client).is_some_and(|share| share.contains_key(key)) {
             self.make_room(client, now)?;
             let share = self.by_client.entry(client).or_default();
