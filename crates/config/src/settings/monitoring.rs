@@ -53,7 +53,7 @@ section! {
 section! {
     /// The web console on the admin listener.
     pub struct Console in "console" {
-        /// Serve the console, and the routes of `/v1` that read records or reset offsets.
+        /// Serve the console, and the routes of `/v1` that read or write records, or change topics, groups, users, ACLs and quotas.
         enabled: bool = "true";
         /// Client id of the console at `oauth.issuer`, for logins by OpenID Connect. Register the
         /// console's URL as its redirect URI. Not set: passwords and tokens only.

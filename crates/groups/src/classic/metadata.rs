@@ -36,7 +36,7 @@ pub(crate) fn ms_of(duration: Duration) -> i32 {
 
 /// The client address that a stored member is charged to.
 pub(crate) fn client_of(host: &str) -> ClientKey {
-    host.trim_start_matches('/').parse().map_or(NO_CLIENT, ClientKey::of_address)
+    host.trim_start_matches('/').parse().map_or(NO_CLIENT, ClientKey::of_peer)
 }
 
 impl ClassicGroup {

@@ -32,18 +32,6 @@ pub struct QuotaEditor<'a> {
 }
 
 impl Service {
-    /// Every quota: its clients as text, its name and its value.
-    pub async fn list_quotas(
-        &self,
-        caller: &Caller,
-    ) -> Result<Vec<(String, &'static str, f64)>, ServiceError> {
-        let stored = self.stored_quotas(caller).await?;
-        let rows = stored.quotas().flat_map(|(entity, quotas)| {
-            quotas.iter().map(|(kind, value)| (entity_text(entity), kind.name(), value))
-        });
-        Ok(rows.collect())
-    }
-
     /// The tables with every acknowledged change of a quota. Needs DESCRIBE_CONFIGS on the cluster.
     pub async fn stored_quotas(
         &self,

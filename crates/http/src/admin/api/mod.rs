@@ -219,7 +219,7 @@ impl ApiCall {
     }
 
     fn key(&self) -> ClientKey {
-        ClientKey::of_address(self.client.peer.address).with_principal(&self.user.principal)
+        ClientKey::of_peer(self.client.peer.address).with_principal(&self.user.principal)
     }
 
     async fn reporter(&self) -> ApiResult<&ClusterReporter> {
