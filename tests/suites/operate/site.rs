@@ -41,16 +41,18 @@ pub struct Site {
 }
 
 impl Site {
-    /// Three controllers, and brokers in the zones a, a and b. It is healthy, and both tools are silent.
+    /// Controllers in three zones, and brokers in the zones a, a and b. It is healthy, and both tools are silent.
     pub async fn start(
         scratch: &Scratch,
         prepare: impl FnOnce(Cluster) -> Result<Cluster>,
     ) -> Result<Self> {
         let s3 = Versitygw::start_new(scratch).await?;
         let proxy = FaultProxy::start(s3.address(), 1).await?;
-        let cluster = Cluster::with_nodes(scratch, 3, &["a", "a", "b"], |_, node| {
+        let mut cluster = Cluster::with_nodes(scratch, 3, &["a", "a", "b"], |_, node| {
             Ok(node.on_s3_at(&proxy.endpoint()))
         })?;
+        let second = cluster.controllers.remove(1).flag("--zone", "c");
+        cluster.controllers.insert(1, second);
         let cluster = cluster.env("OTTLA__MONITORING__CANARY_INTERVAL", "1s");
         let cluster = cluster.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s");
         let mut cluster = prepare(

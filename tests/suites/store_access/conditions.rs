@@ -168,10 +168,10 @@ async fn a_full_bucket_is_read_after_a_restart_and_a_forced_sweep_makes_room() -
 
 #[tokio::test]
 async fn the_check_doctor_and_the_cost_name_a_replicated_bucket() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const REPLICATION: &str = "<ReplicationConfiguration><Role>a</Role><Rule><ID>abroad</ID>\
         <Status>Enabled</Status><Destination><Bucket>b</Bucket></Destination></Rule>\
         </ReplicationConfiguration>";
-    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("store-replicated")?;
     let s3 = MockS3::start().await;
     s3.intercept(|request| request.has("replication").then(|| MockResponse::new(200, REPLICATION)));

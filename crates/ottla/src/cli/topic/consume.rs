@@ -29,37 +29,8 @@ pub struct ConsumeArgs {
     /// Partitions to read, comma-separated [default: all]
     #[arg(short, long, value_delimiter = ',', alias = "partitions")]
     partition: Vec<i32>,
-    /// Start position in each partition: `start`, `end`, an offset, `-N` (its last N records), a
-    /// time such as `2026-12-23T14:00:00Z`, or an age such as `15m`.
-    #[arg(
-        long,
-        value_name = "POSITION",
-        default_value = "start",
-        value_parser = position,
-        allow_hyphen_values = true,
-        aliases = ["offset", "since"]
-    )]
-    from: Position,
-    /// Same as `--from start`.
-    #[arg(long, conflicts_with = "from")]
-    from_beginning: bool,
-    /// Same as `--from OFFSET`.
-    #[arg(
-        long,
-        value_name = "OFFSET",
-        value_parser = clap::value_parser!(i64).range(0..),
-        conflicts_with_all = ["from", "from_beginning", "last"]
-    )]
-    from_offset: Option<i64>,
-    /// Same as `--from TIME`. A plain number is the seconds or milliseconds since 1970.
-    #[arg(
-        long,
-        value_name = "TIME",
-        value_parser = time,
-        aliases = ["from-timestamp", "from-datetime"],
-        conflicts_with_all = ["from", "from_beginning", "from_offset", "last"]
-    )]
-    from_time: Option<Position>,
+    #[command(flatten)]
+    start: StartFlags,
     /// Print the newest records of all partitions together, by timestamp, and exit.
     #[arg(
         long,
@@ -106,12 +77,49 @@ pub struct ConsumeArgs {
     output: OutputFormat,
 }
 
+/// The spellings of the start position.
+#[derive(Clone, Debug, Args)]
+struct StartFlags {
+    /// Start position in each partition: `start`, `end`, an offset, `-N` (its last N records), a
+    /// time such as `2026-12-23T14:00:00Z`, or an age such as `15m`.
+    #[arg(
+        long,
+        value_name = "POSITION",
+        default_value = "start",
+        value_parser = position,
+        allow_hyphen_values = true,
+        aliases = ["offset", "since"]
+    )]
+    from: Position,
+    /// Same as `--from start`.
+    #[arg(long, conflicts_with = "from")]
+    from_beginning: bool,
+    /// Same as `--from OFFSET`.
+    #[arg(
+        long,
+        value_name = "OFFSET",
+        value_parser = clap::value_parser!(i64).range(0..),
+        conflicts_with_all = ["from", "from_beginning", "last"]
+    )]
+    from_offset: Option<i64>,
+    /// Same as `--from TIME`. A plain number is the seconds or milliseconds since 1970.
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = time,
+        aliases = ["from-timestamp", "from-datetime"],
+        conflicts_with_all = ["from", "from_beginning", "from_offset", "last"]
+    )]
+    from_time: Option<Position>,
+}
+
 impl ConsumeArgs {
     fn start(&self) -> Position {
+        let StartFlags { from, from_beginning, from_offset, from_time } = self.start;
         match self.last {
             Some(count) => Position::BeforeEnd(count.into()),
-            None if self.from_beginning => Position::Start,
-            None => self.from_offset.map(Position::Offset).or(self.from_time).unwrap_or(self.from),
+            None if from_beginning => Position::Start,
+            None => from_offset.map(Position::Offset).or(from_time).unwrap_or(from),
         }
     }
 
