@@ -168,6 +168,12 @@ mod tests {
         assert!((&mut second).now_or_never().is_none());
         drop(release);
         assert_eq!(second.await, 2);
-        assert!(own.turns.users().is_empty());
+        // The first piece leaves the list on its own thread, after it has released the turn.
+        let forgotten = async {
+            while !own.turns.users().is_empty() {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), forgotten).await.unwrap();
     }
 }
