@@ -96,7 +96,7 @@ async fn run_in_chromium(scratch: &Scratch, file: &str) -> Result<Cluster> {
         "NODE_PATH",
         std::env::join_paths([tool("console/node_modules")?, tool("node/node_modules")?])?,
     );
-    println!("{}", run(tests, 5 * SOON).await?);
+    run(tests, 5 * SOON).await?;
     Ok(cluster)
 }
 
