@@ -178,13 +178,6 @@ impl PropertiesFile<'_> {
                             ${env:NAME}, ${file:PATH:KEY} or ${directory:PATH:FILE}"
                     .to_owned());
             }
-            _ if first.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_') => {
-                return Err(
-                    "the value has a variable that nothing has replaced; write ${env:NAME}, \
-                            or \\$ for a dollar sign"
-                        .to_owned(),
-                );
-            }
             _ => return Ok(None),
         };
         Ok(Some(value))
@@ -267,7 +260,6 @@ mod tests {
             ("KafkaClient { a.Krb5LoginModule required a=hush; };", "not supported"),
             ("\npass=${env:NONE}", "line 2: the variable NONE"),
             ("pass=${vault:hush:a}", "unsupported config provider"),
-            ("pass=${PASSWORD}", "write ${env:NAME}"),
             ("spring.kafka.bootstrap-servers=${BROKERS}", "Spring's placeholder BROKERS"),
             ("spring.kafka.ssl.key-store-location=classpath:a", "classpath"),
             ("spring:\n  kafka:\n    bootstrap-servers: a", "Spring's YAML"),
@@ -279,8 +271,8 @@ mod tests {
 
     #[test]
     fn a_password_with_the_marks_of_a_placeholder_survives_its_profile() {
-        let mut options = parsed("user=a${b}${x+y}").unwrap();
-        assert_eq!(options.get(ClientProperty::User), Some("a${b}${x+y}"));
+        let mut options = parsed("user=a${b}${x+y}${UPPER}").unwrap();
+        assert_eq!(options.get(ClientProperty::User), Some("a${b}${x+y}${UPPER}"));
         options.set(ClientProperty::Password, "${env:SECRET}");
         assert!(parsed(&options.to_file()).unwrap() == options);
     }
