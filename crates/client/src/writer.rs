@@ -143,7 +143,8 @@ impl TopicWriter {
         records: &[(Option<Bytes>, Bytes)],
     ) -> Result<Bytes, Failure> {
         let sequence = self.sequences.entry(partition).or_default();
-        let (first, now) = (*sequence, Clock::system().now());
+        let first = *sequence;
+        let now = Clock::system().now();
         // Sequences continue at 0 after the largest one.
         *sequence = first.wrapping_add(records.len() as i32) & i32::MAX;
         let headers = self.headers.iter();

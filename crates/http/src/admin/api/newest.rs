@@ -28,7 +28,7 @@ struct RecordRank {
     partition: i32,
 }
 
-/// See the module.
+/// The state of one ranking, which a cursor carries between requests.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct NewestRanking {
     count: usize,
