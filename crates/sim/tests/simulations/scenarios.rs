@@ -58,7 +58,7 @@ fn merges_reach_every_readable_object() {
 }
 
 #[test]
-fn the_series_of_a_cluster_come_from_one_controller() {
+fn the_series_and_findings_of_a_cluster_come_from_one_controller() {
     assert_rules_hold(Subject::Observer);
 }
 

@@ -40,6 +40,8 @@ pub enum RuleDefect {
     ObjectsNotNoticed,
     /// A controller keeps a series of the cluster after its term.
     SeriesKept,
+    /// A broker reports an error that its client no longer gets.
+    EndedErrorKept,
     /// Each renewal of a session writes a log entry.
     RenewalLogged,
     /// A control plane trusts its last proof for good.
