@@ -24,7 +24,7 @@ async fn findings(node: &Ottla, id: &str) -> Result<String> {
     Ok(all.iter().filter(|finding| finding["id"] == id).map(Value::to_string).collect())
 }
 
-/// Sends three kinds of bad requests, twice a second.
+/// Sends four kinds of bad requests, twice a second.
 async fn keep_failing(node: &Ottla) -> Result<()> {
     let mut client = RawClient::connect(&node.bootstrap()).await?;
     let batch = topic::batch(&["x".repeat(1_000)], Clock::system().now().0, None)?;
@@ -33,6 +33,8 @@ async fn keep_failing(node: &Ottla) -> Result<()> {
             client.call(version::PRODUCE, &topic::produce_request(name, 0, batch.clone())).await?;
         }
         node.registry().post("/subjects/s/versions", &serde_json::json!({"schema": "{"})).await?;
+        let records = serde_json::json!({"records": [{"value": "eHh4".repeat(500)}]});
+        node.rest().post("/topics/slim", &records).await?;
         ottla_env::delay(Duration::from_millis(500)).await;
     }
 }
@@ -44,12 +46,15 @@ async fn lasting_errors_are_findings_with_one_line_in_the_log_and_leave_the_clus
     let scratch = Scratch::new("client-faults")?;
     let mut node = Ottla::new(&scratch, "node")?.with_http()?;
     node.start().await?;
-    topic::create_with(&node.bootstrap(), "narrow", 1, &[("max.message.bytes", "500")]).await?;
+    for name in ["narrow", "slim"] {
+        topic::create_with(&node.bootstrap(), name, 1, &[("max.message.bytes", "500")]).await?;
+    }
     let expected = [
         "MessageTooLarge in Produce, topic narrow",
         "max.message.bytes",
         "UnknownTopicOrPartition in Produce, topic ordres",
         "HTTP 422",
+        "in Produce, topic slim",
     ];
     let checks = async {
         let names_all = |found: &String| expected.iter().all(|text| found.contains(text));
@@ -66,7 +71,7 @@ async fn lasting_errors_are_findings_with_one_line_in_the_log_and_leave_the_clus
         checked = checks => checked?,
         failed = keep_failing(&node) => failed?,
     }
-    ensure!(node.output().matches("a client keeps getting an error").count() == 3);
+    ensure!(node.output().matches("a client keeps getting an error").count() == 4);
     drop(node);
     scratch.done();
     Ok(())

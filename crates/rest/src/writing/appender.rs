@@ -13,6 +13,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_http_server::{HttpError, HttpResult};
 use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use ottla_service::client_errors::{
+    ClientErrorKey, ClientErrors, ErrorClient, ErrorPersistence, ErrorResource,
+};
 use ottla_service::records::{NewRecord, Partitioner};
 use ottla_service::{
     BatchRejection, Caller, ClientChannel, ClientTopic, FollowedRefusals, PartitionsOf,
@@ -55,6 +58,8 @@ pub struct AppendedRecords {
     /// Those in a batch lack their offset.
     outcomes: Vec<HttpResult<DurableRecord>>,
     rounds: Vec<AppendedRound>,
+    client: ErrorClient,
+    client_errors: Arc<ClientErrors>,
 }
 
 /// One produce, with a batch for each of some partitions.
@@ -108,8 +113,13 @@ impl<'a> TopicAppender<'a> {
         }
         let runs = by_partition.into_iter().map(|(index, places)| (index, [places].into()));
         let mut waiting: WaitingRuns = runs.collect();
-        let mut appended =
-            AppendedRecords { topic: self.topic.clone(), outcomes, rounds: Vec::new() };
+        let mut appended = AppendedRecords {
+            topic: self.topic.clone(),
+            outcomes,
+            rounds: Vec::new(),
+            client: self.caller.into(),
+            client_errors: Arc::clone(service.client_errors()),
+        };
         while !waiting.is_empty() {
             let batches = self.build_round(&records, &mut waiting, &mut appended);
             Box::pin(self.append_round(batches, &mut waiting, &mut appended)).await;
@@ -297,6 +307,23 @@ impl AppendedRecords {
         }
         let are_stored = self.outcomes.iter().flatten().all(|record| record.offset >= 0);
         assert!(are_stored, "a record without an error is durable");
+        self.note_first_error();
         self.outcomes
+    }
+
+    /// The errors of records are in a response with a status of success, where the listener does not see them.
+    fn note_first_error(&self) {
+        let Some(Err(error)) = self.outcomes.iter().find(|outcome| outcome.is_err()) else { return };
+        let key = ClientErrorKey {
+            client: self.client.clone(),
+            operation: "Produce",
+            error: format!("HTTP {}", error.status.as_u16()),
+            resource: ErrorResource::named("topic", self.topic.name.as_str()),
+        };
+        let persistence = match error.status.is_server_error() {
+            true => ErrorPersistence::Routine,
+            false => ErrorPersistence::Refusal,
+        };
+        self.client_errors.note(&key, persistence, &error.message);
     }
 }

@@ -350,7 +350,6 @@ impl RecordProducer {
         results.collect()
     }
 
-    /// A response of HTTP has the errors of records under a status of success, so its front end does not see them.
     fn note(&self, batch: &SealedBatch, error: &ServiceError) {
         let key = ClientErrorKey {
             client: (&self.caller).into(),
