@@ -1,0 +1,3 @@
+module ottla.example
+
+go 1.21
