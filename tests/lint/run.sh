@@ -1,20 +1,26 @@
 #!/usr/bin/env bash
 # Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck, ESLint, Checkstyle and go vet
-# on all of them, mypy on Python outside of tests/, and tsc on the console.
+# on all of them, the warnings of cc and Ruby, mypy on Python outside of tests/, and tsc on the console and the npm package.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-python=() python_source=() shell=() javascript=() go=() java=() unsupported=()
+python=() python_source=() shell=() javascript=() go=() java=() c=() ruby=() unsupported=()
 while IFS= read -r -d '' file; do
   if [ ! -f "$file" ] || grep -qxF -- "$file" tests/lint/unchecked.txt; then continue; fi
   case $file in
+    # This scenario checks the types of the Python package as a user sees them.
+    tests/bindings/scenario.py) python+=("./$file") python_source+=("./$file") ;;
     tests/*.py) python+=("./$file") ;;
     *.py) python+=("./$file") python_source+=("./$file") ;;
     *.sh | .ci/run) shell+=("./$file") ;;
     *.go) go+=("./$file") ;;
     *.js | *.mjs) javascript+=("./$file") ;;
     *.java) java+=("./$file") ;;
-    *.ts | *.c | *.cpp) unsupported+=("$file") ;;
+    *.c) c+=("./$file") ;;
+    *.rb) ruby+=("./$file") ;;
+    # tsconfig.bindings.json includes them.
+    bindings/node/*.ts) ;;
+    *.ts | *.cpp) unsupported+=("$file") ;;
   esac
 done < <(git ls-files -z --cached --others --exclude-standard)
 if [ ${#shell[@]} -eq 0 ]; then
@@ -22,7 +28,7 @@ if [ ${#shell[@]} -eq 0 ]; then
   exit 1
 fi
 
-tests/tools/install.sh linters
+tests/tools/install.sh linters pkg-config ruby
 PATH=$PWD/.tools/bin:$PATH
 status=0
 shellcheck --external-sources "${shell[@]}" || status=1
@@ -32,8 +38,16 @@ if [ ${#python_source[@]} -gt 0 ]; then
 fi
 eslint --config .tools/linters/eslint.config.mjs "${javascript[@]}" || status=1
 tests/lint/types.sh || status=1
+tsc --project tests/lint/tsconfig.bindings.json --pretty false || status=1
+cc -fsyntax-only -std=c11 -Wall -Wextra -Wshadow -Wconversion -pedantic -Werror -Icrates/c/include "${c[@]}" || status=1
+for file in "${ruby[@]}"; do
+  # Ruby's warnings do not change its status.
+  if .tools/ruby/bin/ruby -wc "$file" 2>&1 | grep -vx 'Syntax OK'; then status=1; fi
+done
+PATH=$PWD/.tools/ruby/bin:$PATH rbs -I bindings/ruby/sig validate || status=1
 java -cp ".tools/linters/checkstyle/*" com.puppycrawl.tools.checkstyle.Main -c tests/lint/checkstyle.xml "${java[@]}" || status=1
-# go vet takes whole packages.
+# go vet takes whole packages. cgo finds ottla.pc beside this script.
+export PKG_CONFIG_PATH=$PWD/tests/lint
 for file in ${go[@]+"${go[@]}"}; do go vet -C "$(dirname "$file")" . || status=1; done
 for file in ${unsupported[@]+"${unsupported[@]}"}; do
   echo "lint: $file: no linter for this language; add its usual one to tests/lint/run.sh" >&2

@@ -18,6 +18,8 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
 source tests/tools/versions.env
+# shellcheck source=/dev/null
+source tests/bindings/versions.env
 tools=${OTTLA_TOOLS:-.tools}
 mkdir -p "$tools/bin" "$tools/stamps" "$tools/missing" "$tools/logs"
 tools=$(cd "$tools" && pwd -P)
@@ -28,14 +30,15 @@ LANES=(
   "versitygw go"
   "last-release rskafka rust-tests"
   "node-native node azurite console"
-  "java kafka flink kubernetes"
+  "java kafka java-binding binding-tests flink kubernetes"
   "python kafka-python-tests old-confluent deploy-tests monitoring"
-  "minio helm vault kcat promtool prometheus chromium rsyslog postgres linters"
+  "minio helm vault kcat promtool prometheus chromium rsyslog postgres ruby valgrind pkg-config linters"
 )
 
 CLIENTS="librdkafka go java kcat node old-confluent python"
 OF_TEST="$CLIENTS azurite chromium console kafka minio monitoring prometheus promtool rsyslog vault versitygw"
 OF_RELEASE="$CLIENTS node-native rskafka deploy-tests helm last-release promtool"
+OF_RELEASE+=" binding-tests java-binding pkg-config ruby valgrind"
 OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm kafka-python-tests postgres rust-tests"
 
 say() { printf 'tools: %s\n' "$*"; }
@@ -56,6 +59,9 @@ version_of() {
     vault) echo "$VAULT_VERSION" ;;
     azurite) echo "$AZURITE_VERSION" ;;
     java) checksum tests/clients/java ;;
+    java-binding) checksum bindings/java/pom.xml ;;
+    binding-tests) checksum tests/bindings/pom.xml bindings/node/package.json ;;
+    ruby) echo "$RUBY_VERSION" ;;
     flink) checksum tests/clients/flink ;;
     kafka) checksum tests/tools/kafka/pom.xml ;;
     python) checksum tests/clients/python/requirements.txt ;;
@@ -67,12 +73,13 @@ version_of() {
     minio) echo "$MINIO_VERSION" ;;
     console) checksum tests/console/package*.json ;;
     monitoring) checksum tests/monitoring/requirements.txt ;;
-    kcat | promtool | prometheus | chromium) command -v "$1" || echo packaged ;;
+    kcat | promtool | prometheus | chromium | valgrind | pkg-config) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
     linters)
       echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION $ESLINT_VERSION $ESLINT_JS_VERSION" \
-        "$ESLINT_GLOBALS_VERSION $TYPESCRIPT_VERSION $(checksum tests/lint)"
+        "$ESLINT_GLOBALS_VERSION $TYPESCRIPT_VERSION $NODE_TYPES_VERSION" \
+        "$(checksum tests/lint tests/deploy/requirements.txt bindings/node/package.json)"
       ;;
     *) return 1 ;;
   esac
@@ -304,6 +311,46 @@ install_kafka() {
   copy_jars tests/tools/kafka/pom.xml "$tools/kafka"
 }
 
+# The jars against which the Java package is compiled.
+install_java_binding() {
+  need_maven
+  rm -rf "$tools/java-binding"
+  copy_jars bindings/java/pom.xml "$tools/java-binding"
+}
+
+# JUnit's runner, and a cache from which npm installs the dependencies of the npm package offline.
+install_binding_tests() {
+  local to=$tools/binding-tests
+  need_maven
+  need_npm
+  rm -rf "$to"
+  copy_jars tests/bindings/pom.xml "$to/junit"
+  cp bindings/node/package.json "$to/"
+  npm install --no-audit --no-fund --ignore-scripts --cache "$to/npm-cache" --prefix "$to"
+}
+
+install_ruby() {
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/ruby" "ruby=$RUBY_VERSION"
+  "$tools/ruby/bin/ruby" -r fiddle -r minitest -e 'puts RUBY_VERSION'
+}
+
+# Writes bin/NAME, which starts the system's program, or that of conda-forge's package with the same name. A link would
+# not do: valgrind finds its files by its own path.
+from_path_or_conda() { # name
+  local program
+  rm -f "$tools/bin/$1"
+  program=$(command -v "$1") ||
+    { from_conda "$tools/$1" "$1" && program=$tools/$1/bin/$1; } ||
+    give_up "$1 is not on the PATH, and micromamba does not provide it" "install $1"
+  printf '#!/usr/bin/env bash\nexec %q "$@"\n' "$program" >"$tools/bin/$1"
+  chmod +x "$tools/bin/$1"
+  "$tools/bin/$1" --version
+}
+
+install_valgrind() { from_path_or_conda valgrind; }
+install_pkg_config() { from_path_or_conda pkg-config; }
+
 pip_of() { # environment command argument...
   "$tools/$1/bin/python" -m pip --quiet --disable-pip-version-check "${@:2}"
 }
@@ -471,11 +518,13 @@ install_linters() {
   local to=$tools/shellcheck
   need_python
   python3 -m venv --clear "$tools/linters"
-  pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION"
+  # pytest, koffi and @types/node have the types that the packages in bindings/ use.
+  pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION" "$(grep '^pytest==' tests/deploy/requirements.txt)"
   link ruff "$tools/linters/bin/ruff"
   link mypy "$tools/linters/bin/mypy"
   need_npm
-  npm install --no-audit --no-fund --prefix "$tools/linters" \
+  npm install --no-audit --no-fund --ignore-scripts --prefix "$tools/linters" "@types/node@$NODE_TYPES_VERSION" \
+    "koffi@$(node -p 'require("./bindings/node/package.json").dependencies.koffi')" \
     "eslint@$ESLINT_VERSION" "@eslint/js@$ESLINT_JS_VERSION" "globals@$ESLINT_GLOBALS_VERSION" "typescript@$TYPESCRIPT_VERSION"
   cp tests/lint/eslint.config.mjs "$tools/linters/"
   link eslint "$tools/linters/node_modules/.bin/eslint"
