@@ -5,6 +5,9 @@ RELEASE_BINARY := target/release/ottla
 # The binary that is packaged and tested as a release. RELEASE=0 takes the one that `make test` has built.
 PACKAGED_BINARY := $(if $(filter 0,$(RELEASE)),target/debug/ottla,$(RELEASE_BINARY))
 PACKAGED_BUILD := $(if $(filter 0,$(RELEASE)),,build)
+# The same for the C library, on which the packages of other languages are built.
+PACKAGED_LIBRARY := $(if $(filter 0,$(RELEASE)),target/debug/deps,target/release)/libottla_c.so
+PACKAGED_LIBRARY_BUILD := $(if $(filter 0,$(RELEASE)),,library)
 # Cargo compiles a dependency again for each set of features. With --workspace, the server and all tests have the same set.
 # OPTIMISED=1 gives a target the build of `make test`, which is quicker to run and slower to compile.
 WORKSPACE = --locked --workspace $(if $(filter 1,$(OPTIMISED)),--config .cargo/optimised.toml)
@@ -28,7 +31,7 @@ endif
 .DEFAULT_GOAL := help
 .PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
 	programs test-programs librdkafka tools test-tools release-tools simulations sim fuzz e2e suites faults torture fix verify \
-	rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink
+	rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink library test-bindings
 
 test test-release test-long simulations sim faults torture: export OPTIMISED ?= 1
 # These describe the binary that users get.
@@ -50,8 +53,15 @@ dev: ## Builds the development binary, target/debug/ottla
 build: ## Builds the release binary, target/release/ottla
 	$(PHASE) $(CARGO) build --release --locked -p ottla
 
-dist: $(PACKAGED_BUILD) ## Writes the packages, the image and the chart to dist/
+library: ## Builds the release of the C library, target/release/libottla_c.so
+	$(PHASE) $(CARGO) build --release --locked -p ottla-c
+
+dist: $(PACKAGED_BUILD) ## Writes the packages, the image and the chart to dist/, and those for other languages to dist/libraries/ (LIBRARIES=0: not those)
 	deploy/package/dist.py $(PACKAGED_BINARY) dist
+ifneq ($(LIBRARIES),0)
+	$(if $(PACKAGED_LIBRARY_BUILD),$(MAKE) library)
+	deploy/package/libraries.py $(PACKAGED_LIBRARY) dist/libraries
+endif
 
 test: ## Runs the unit tests, the simulations and the end-to-end suites; installs their tools into .tools/
 	@$(REPORT) $(MAKE) test-phases
@@ -67,7 +77,7 @@ test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from
 # The suites are last, because they wait for Cargo's lock while `make verify` runs beside them.
 release-phases:
 	$(MAKE) --jobs=2 release-tools $(PACKAGED_BUILD)
-	$(MAKE) --keep-going deploy-suites test-kubernetes release-suites
+	$(MAKE) --keep-going deploy-suites test-bindings test-kubernetes release-suites
 
 release-suites:
 	$(PHASE) $(TEST) --test suites -- --ignored cluster::upgrade clients::smoke
@@ -92,6 +102,10 @@ test-deploy: $(PACKAGED_BUILD) ## Tests the packages, and the chart without a cl
 deploy-suites:
 	$(PHASE) tests/deploy/run.sh
 
+test-bindings: $(PACKAGED_LIBRARY_BUILD) ## Tests the packages for Python, Java, Node.js, Ruby and C, and the Go example (ONLY="python c" for some)
+	$(PHASE) tests/bindings/run.sh $(PACKAGED_LIBRARY) $(ONLY)
+
+test-kubernetes: export LIBRARIES = 0
 test-kubernetes: $(PACKAGED_BUILD) ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
 	$(PHASE) tests/kubernetes/run.sh $(STEPS)
 
