@@ -3,11 +3,14 @@
 //! An error is *lasting* once the same client has got it several times, over some seconds. The log then has one line for
 //! it, and the node reports it until it has stopped.
 //!
+//! Short jobs have a new client id or address in each run. So a client's first refusal also counts for the *series* of all
+//! clients of its user that get the same one.
+//!
 //! Clients choose the keys of this table. So each user and address has a share of it, in which a new error replaces the
-//! one that was seen longest ago.
+//! one that was seen longest ago. In a full table, the largest share gives way.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +37,9 @@ const REPORTED_TIME_MIN: Duration = Duration::from_secs(30);
 
 /// The pause between two sweeps of a full table.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
+
+/// The client id in the key of a series.
+const SERIES_ID: &str = "\0";
 
 /// The name of the error of a client that a quota delays.
 pub const THROTTLED: &str = "Throttled";
@@ -124,6 +130,18 @@ pub struct ClientErrorKey {
     pub resource: ErrorResource,
 }
 
+impl ClientErrorKey {
+    /// The key of its series. Without a resource, only the address tells applications apart.
+    fn of_series(&self) -> Self {
+        let mut series = self.clone();
+        series.client.client_id = SERIES_ID.into();
+        if self.resource != ErrorResource::None {
+            series.client.host = Ipv4Addr::UNSPECIFIED.into();
+        }
+        series
+    }
+}
+
 /// An error that a client keeps getting.
 #[derive(Clone, Debug)]
 pub struct LastingError {
@@ -145,12 +163,34 @@ struct ErrorHistory {
     first: Instant,
     last: Instant,
     longest_pause: Duration,
+    /// The latest client of a series, which stands for it in reports.
+    latest_client: Option<ErrorClient>,
 }
 
 impl ErrorHistory {
     fn new(persistence: ErrorPersistence, now: Instant) -> Self {
-        let longest_pause = Duration::ZERO;
-        Self { persistence, detail: String::new(), count: 0, first: now, last: now, longest_pause }
+        Self {
+            persistence,
+            detail: String::new(),
+            count: 0,
+            first: now,
+            last: now,
+            longest_pause: Duration::ZERO,
+            latest_client: None,
+        }
+    }
+
+    /// Counts an occurrence. Returns whether the error has become a lasting one by it.
+    fn add(&mut self, detail: &str, now: Instant) -> bool {
+        if self.is_forgotten(now) {
+            *self = Self::new(self.persistence, now);
+        }
+        let was_lasting = self.is_lasting();
+        self.longest_pause = self.longest_pause.max(now - self.last);
+        self.last = now;
+        self.count += 1;
+        detail.clone_into(&mut self.detail);
+        self.is_lasting() && !was_lasting
     }
 
     fn is_lasting(&self) -> bool {
@@ -185,15 +225,14 @@ impl ClientErrors {
         let detail = beginning(detail);
         let mut shares = self.0.lock();
         let Some(history) = shares.history(key, persistence, now) else { return };
-        if history.is_forgotten(now) {
-            *history = ErrorHistory::new(persistence, now);
+        let mut has_begun = history.add(detail, now);
+        if history.count == 1
+            && persistence == ErrorPersistence::Refusal
+            && let Some(series) = shares.history(&key.of_series(), persistence, now)
+        {
+            has_begun = series.add(detail, now);
+            series.latest_client = Some(key.client.clone());
         }
-        let was_lasting = history.is_lasting();
-        history.longest_pause = history.longest_pause.max(now - history.last);
-        history.last = now;
-        history.count += 1;
-        detail.clone_into(&mut history.detail);
-        let has_begun = history.is_lasting() && !was_lasting;
         drop(shares);
         if has_begun {
             let ClientErrorKey { client, operation, error, resource } = key;
@@ -230,18 +269,24 @@ impl ClientErrors {
         let shares = self.0.lock();
         let all = shares.by_client.values().flatten();
         let reported = all.filter(|(_, history)| history.is_reported(now));
-        let lasting = reported.map(|(key, history)| LastingError {
-            key: key.clone(),
-            detail: history.detail.clone(),
-            count: history.count,
-            age: now - history.first,
-        });
-        lasting.collect()
+        let mut lasting: BTreeMap<ClientErrorKey, LastingError> = BTreeMap::new();
+        for (key, history) in reported {
+            let client = history.latest_client.as_ref().unwrap_or(&key.client).clone();
+            let key = ClientErrorKey { client, ..key.clone() };
+            // The latest client of a series may have a lasting error of its own.
+            if history.latest_client.is_none() || !lasting.contains_key(&key) {
+                let detail = history.detail.clone();
+                let age = now - history.first;
+                lasting
+                    .insert(key.clone(), LastingError { key, detail, count: history.count, age });
+            }
+        }
+        lasting.into_values().collect()
     }
 }
 
 impl ErrorShares {
-    /// `None` if the table is full of the errors of others.
+    /// The history of an error, which is added if it is new.
     fn history(
         &mut self,
         key: &ClientErrorKey,
@@ -272,10 +317,18 @@ impl ErrorShares {
         if self.count < ERRORS_MAX && own < SHARE_MAX {
             return Some(());
         }
-        let share = self.by_client.get_mut(&client)?;
+        let (giver, _) = self.by_client.iter().max_by_key(|(owner, share)| {
+            let silence = share.values().next().map(|history| now - history.last);
+            (share.len(), **owner == client, silence)
+        })?;
+        let giver = *giver;
+        let share = self.by_client.get_mut(&giver)?;
         let (oldest, _) =
             share.iter().min_by_key(|(_, history)| (history.is_reported(now), history.last))?;
         share.remove(&oldest.clone());
+        if share.is_empty() {
+            self.by_client.remove(&giver);
+        }
         self.count -= 1;
         Some(())
     }
@@ -340,6 +393,40 @@ mod tests {
         assert_eq!(errors.lasting()[0].key, key(1, "t"));
         advance(ErrorPersistence::Refusal.memory()).await;
         errors.note(&key(99, "t"), ErrorPersistence::Refusal, "");
-        assert_eq!(errors.0.lock().count, 1);
+        assert_eq!(errors.0.lock().count, 2, "the error and its series");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_table_has_room_for_another_client() {
+        let errors = ClientErrors::default();
+        for _ in 0..3 {
+            for host in 2..=30 {
+                for name in 0..SHARE_MAX {
+                    errors.note(&key(host, &name.to_string()), ErrorPersistence::Refusal, "");
+                }
+            }
+            repeat(&errors, ErrorPersistence::Refusal, 1, 5).await;
+        }
+        assert!(errors.lasting().iter().any(|error| error.key == key(1, "t")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refusals_of_short_jobs_with_changing_names_and_addresses_are_one_lasting_error() {
+        let job = |run: u8| {
+            let mut job = key(run, "t");
+            job.client.client_id = format!("job-{run}").into();
+            job
+        };
+        for (persistence, reported) in
+            [(ErrorPersistence::Refusal, vec![job(20)]), (ErrorPersistence::Routine, vec![])]
+        {
+            let errors = ClientErrors::default();
+            for run in 1..=20 {
+                advance(Duration::from_secs(5)).await;
+                errors.note(&job(run), persistence, "");
+            }
+            let keys: Vec<_> = errors.lasting().into_iter().map(|error| error.key).collect();
+            assert_eq!(keys, reported);
+        }
     }
 }

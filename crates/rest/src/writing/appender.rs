@@ -313,7 +313,9 @@ impl AppendedRecords {
 
     /// The errors of records are in a response with a status of success, where the listener does not see them.
     fn note_first_error(&self) {
-        let Some(Err(error)) = self.outcomes.iter().find(|outcome| outcome.is_err()) else { return };
+        let Some(Err(error)) = self.outcomes.iter().find(|outcome| outcome.is_err()) else {
+            return;
+        };
         let key = ClientErrorKey {
             client: self.client.clone(),
             operation: "Produce",
