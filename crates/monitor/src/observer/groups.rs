@@ -12,7 +12,7 @@ use std::time::Duration;
 use ottla_control_api::{
     CallError, ControlPlane, SURVEY_PAGE, ShareProgress, SurveyedGroup, SurveyedOffset,
 };
-use ottla_model::GroupId;
+use ottla_model::{GroupId, PartitionId, PartitionIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -23,6 +23,9 @@ use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX, SHARE_QUERIES_MAX}
 
 /// So many unread offsets at the end of an idle partition may all be markers of transactions.
 const MARKERS_MAX: i64 = 8;
+
+/// The partitions without an offset that are followed for one group.
+const UNREAD_PARTITIONS_MAX: usize = 16;
 
 /// A group without members and commits for so long is retired, not stalled.
 const RETIRED_AFTER_MS: u64 = 3_600_000;
@@ -102,6 +105,18 @@ impl ObservedOffset {
     }
 }
 
+/// A partition without a committed offset, in a topic of which the group reads others.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UnreadPartition {
+    pub partition: PartitionId,
+    /// Its high watermark when it was first seen.
+    first_end: i64,
+    /// The observation that found new records in it.
+    waits_since: Option<Instant>,
+    /// The length of its wait, if that is too long.
+    pub stalled_seconds: Option<u32>,
+}
+
 /// A committed offset that the log start has passed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordLoss {
@@ -114,6 +129,8 @@ pub(super) struct ObservedGroup {
     pub figures: GroupFigures,
     /// In the order of their partitions.
     offsets: Vec<ObservedOffset>,
+    /// In the order of their partitions.
+    pub unread: Vec<UnreadPartition>,
     /// The longest wait that its latest commits have ended.
     usual_wait: Duration,
     pub history: VecDeque<LagPoint>,
@@ -195,6 +212,9 @@ impl ObservedGroups {
         let unknown = ObservedGroup::default();
         let earlier = basis.previous.by_id.get(surveyed.id.as_str()).unwrap_or(&unknown);
         let mut group = basis.follow(&surveyed, progress.unwrap_or_default(), earlier);
+        if !group.is_ignored {
+            group.unread = basis.unread_partitions(&surveyed, &group, earlier);
+        }
         group.is_shared = progress.map(|progress| !progress.is_empty()).or(earlier.is_shared);
         if self.plotted < PLOTTED_GROUPS_MAX && surveyed.idle_ms < RETIRED_AFTER_MS {
             let topics = group.figures.topics.iter();
@@ -309,6 +329,36 @@ impl GroupBasis<'_> {
             is_ignored: patience == Duration::MAX,
             ..ObservedGroup::default()
         }
+    }
+
+    /// The first partitions that a group lacks in its topics, each with its wait.
+    fn unread_partitions(
+        &self,
+        surveyed: &SurveyedGroup,
+        group: &ObservedGroup,
+        earlier: &ObservedGroup,
+    ) -> Vec<UnreadPartition> {
+        let patience = self.patience(surveyed, group.usual_wait);
+        let mut unread = Vec::new();
+        for (figures, offsets) in group.topics() {
+            let topic = offsets[0].surveyed.partition.topic;
+            let bounds = &self.topics.by_name[&figures.topic].bounds;
+            let all = (0..).map(|index| PartitionId { topic, index: PartitionIndex(index) });
+            let lacking = all.zip(bounds).filter(|(partition, _)| {
+                offsets.binary_search_by_key(partition, |one| one.surveyed.partition).is_err()
+            });
+            for (partition, [_, end]) in lacking.take(UNREAD_PARTITIONS_MAX - unread.len()) {
+                let before = earlier.unread.iter().find(|one| one.partition == partition);
+                let first_end = before.map_or(*end, |one| one.first_end);
+                let begins = (end - first_end > MARKERS_MAX).then_some(self.now);
+                let waits_since = before.and_then(|one| one.waits_since).or(begins);
+                let wait = waits_since.map(|since| self.now - since);
+                let stalled_seconds =
+                    wait.filter(|wait| *wait >= patience).map(|wait| wait.as_secs() as u32);
+                unread.push(UnreadPartition { partition, first_end, waits_since, stalled_seconds });
+            }
+        }
+        unread
     }
 
     /// The wait from which a group is stalled.

@@ -88,6 +88,30 @@ fn a_group_is_stalled_when_records_wait_for_longer_than_its_habit() {
 }
 
 #[test]
+fn a_partition_that_a_group_never_reads_is_reported_once_it_gets_records() {
+    let messages = |unread_end: fn(i64) -> i64| {
+        let mut seen = Observation::default();
+        let began = Instant::now();
+        for second in (0..=60).step_by(10) {
+            let partitions = vec![(bounds(second), 0), (bounds(unread_end(second)), 0)];
+            seen.topics.insert(SurveyedTopic { partitions, ..topic(1, 0, 0) });
+            let previous = std::mem::take(&mut seen.groups);
+            let basis = GroupBasis {
+                topics: &seen.topics,
+                previous: &previous,
+                options: &options(),
+                time_ms: second * 1_000,
+                now: began + Duration::from_secs(second as u64),
+            };
+            seen.groups.insert(group("g", 0, second, second), None, &basis);
+        }
+        checks::all(&seen, &options()).into_iter().map(|one| one.message).collect::<Vec<_>>()
+    };
+    assert_eq!(messages(|second| second), ["group g has never committed in a partition"]);
+    assert_eq!(messages(|_| 500), [""; 0]);
+}
+
+#[test]
 fn a_group_behind_an_open_transaction_is_not_stalled() {
     let (stalled, seen) = watch(|second| {
         let mut group = group("g", 1, 0, second);

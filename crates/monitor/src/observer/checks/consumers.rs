@@ -69,8 +69,8 @@ fn unstable_group(changes: &MemberChanges) -> Finding {
     } else if *left > 0 {
         (
             "keeps rebalancing, because members leave and join",
-            "stop their restarts; if they poll too seldom, lower max.poll.records or raise \
-             max.poll.interval.ms",
+            "unless this is a rolling update, stop their restarts; if they poll too seldom, lower \
+             max.poll.records or raise max.poll.interval.ms",
         )
     } else {
         ("keeps rebalancing", "give all members the same, stable subscription")
@@ -187,6 +187,31 @@ pub(super) fn stalled_groups(seen: &Observation) -> Vec<Finding> {
         .take(FINDINGS_PER_ID_MAX)
         .map(|(_, group)| stalled_group(seen, group))
         .collect()
+}
+
+/// Groups that commit in some partitions of a topic, and never in another one that gets records.
+pub(super) fn groups_with_unread_partitions(seen: &Observation) -> Vec<Finding> {
+    let is_stalled = |group: &ObservedGroup| group.figures.topics.iter().any(|one| one.is_stalled);
+    let found = seen.groups.by_id.values().filter(|group| !is_stalled(group)).filter_map(|group| {
+        let waiting = group.unread.iter().filter_map(|one| {
+            Some(format!(
+                "topic {}, partition {}: records have arrived for {} s",
+                seen.topics.names.get(&one.partition.topic)?,
+                one.partition.index.0,
+                one.stalled_seconds?
+            ))
+        });
+        let evidence: Vec<String> = waiting.collect();
+        let id = &group.figures.id;
+        let message = format!("group {} has never committed in a partition", quoted(id));
+        let remedy = "assign the partition to a consumer, and start at its earliest offset";
+        (!evidence.is_empty()).then(|| {
+            Finding::new("group_stalled", None, message, remedy)
+                .with_evidence(evidence)
+                .with_command(command("group lag", id, "group list"))
+        })
+    });
+    found.take(FINDINGS_PER_ID_MAX).collect()
 }
 
 fn stalled_group(seen: &Observation, group: &ObservedGroup) -> Finding {

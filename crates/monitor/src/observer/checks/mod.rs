@@ -29,7 +29,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         failures::throttled_clients(seen),
         consumers::unstable_groups(seen),
         consumers::overtaken_groups(seen),
-        consumers::stalled_groups(seen),
+        [consumers::stalled_groups(seen), consumers::groups_with_unread_partitions(seen)].concat(),
         consumers::slow_groups(seen, options),
         consumers::hot_partitions(seen, options),
         clients::zones_without_broker(seen),
