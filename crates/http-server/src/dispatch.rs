@@ -113,6 +113,7 @@ impl HttpConnection {
 
     fn note_error(&self, caller: &Caller, path: &str, error: &HttpError) {
         let persistence = match error.status {
+            _ if error.is_ordinary => return,
             // The quotas note their own.
             StatusCode::TOO_MANY_REQUESTS => return,
             // Clients look for things that do not exist yet, and send a credential only after a challenge.

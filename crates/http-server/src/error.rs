@@ -33,12 +33,15 @@ pub struct HttpError {
     /// The pause after which the request can succeed.
     #[serde(skip)]
     pub retry_after: Option<Duration>,
+    /// Whether it is the usual answer to a correct request, which is no failure of its client.
+    #[serde(skip)]
+    pub is_ordinary: bool,
 }
 
 impl HttpError {
     /// An error with any code.
     pub fn new(status: StatusCode, code: u32, message: impl Into<String>) -> Self {
-        Self { status, code, message: message.into(), retry_after: None }
+        Self { status, code, message: message.into(), retry_after: None, is_ordinary: false }
     }
 
     /// An error whose code has three or five digits, of which the first three are the status.

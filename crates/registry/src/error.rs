@@ -115,6 +115,9 @@ impl From<ServiceError> for RegistryError {
 
 impl From<RegistryError> for HttpError {
     fn from(error: RegistryError) -> Self {
-        Self::of_code(error.kind as u32, error.message)
+        // Tools ask every subject for settings that few have.
+        let is_ordinary =
+            matches!(error.kind, RegistryErrorKind::NoConfig | RegistryErrorKind::NoMode);
+        Self { is_ordinary, ..Self::of_code(error.kind as u32, error.message) }
     }
 }
