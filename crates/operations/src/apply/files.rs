@@ -137,6 +137,8 @@ mod tests {
         write("team/c.YML", "topics: [{name: c}]");
         write("..data/d.yaml", "topics: [{name: d}]");
         write("kustomization.yaml", "resources: [b.yaml]");
+        write("later.yaml", "# No topics yet.");
+        write("anchors.yaml", "x-a: &a {partitions: 1}");
         write("README.md", "# Topics");
         std::os::unix::fs::symlink("..", root.path().join("team/up")).unwrap();
         std::os::unix::fs::symlink("..data/d.yaml", root.path().join("d.yaml")).unwrap();

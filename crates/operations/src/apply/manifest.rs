@@ -124,7 +124,9 @@ impl Declared {
 
     /// Adds the documents of a file. Password and schema files are relative to its `directory`.
     pub(super) fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
-        let mut is_empty = true;
+        // A file without a comment or an anchor may have been truncated.
+        let mut is_empty =
+            !text.lines().any(|line| line.starts_with('#') || line.starts_with("x-"));
         for document in documents(text)? {
             match document {
                 ApplyDocument::Own(manifest) => {

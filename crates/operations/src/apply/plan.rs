@@ -96,7 +96,11 @@ impl ApplyPlan {
         declared.topics.iter().for_each(|topics| plan.add_topics(topics, &present.topics));
         declared.acls.iter().for_each(|acls| plan.add_acls(acls, present.acls.as_ref()));
         // ACLs last: the command may need them for the other deletions.
-        let deletions = std::mem::take(&mut plan.deletions);
+        let mut deletions = std::mem::take(&mut plan.deletions);
+        let unmanaged = &declared.strimzi.unmanaged;
+        deletions.retain(
+            |step| !matches!(step, PlanStep::DeleteTopic(name) if unmanaged.contains(name)),
+        );
         plan.steps.extend(deletions.into_iter().filter(|_| prunes));
         plan
     }

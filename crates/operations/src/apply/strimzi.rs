@@ -36,6 +36,8 @@ pub struct StrimziResources {
     secrets: BTreeMap<String, Vec<Value>>,
     /// The kinds and topics that were skipped.
     pub skipped: BTreeSet<String>,
+    /// The topics that Strimzi would leave as they are. They are not pruned either.
+    pub unmanaged: BTreeSet<String>,
 }
 
 #[derive(Deserialize)]
@@ -136,6 +138,16 @@ pub fn title(resource: &Value) -> String {
     format!("{kind} {}", resource["metadata"]["name"].as_str().unwrap_or("without a name"))
 }
 
+/// Whether Strimzi's operator would apply a KafkaTopic.
+fn is_managed(resource: &Value) -> bool {
+    let annotations = &resource["metadata"]["annotations"];
+    let is = |name: &str, wanted: bool| {
+        let value = &annotations[name];
+        value.as_bool().or_else(|| value.as_str()?.parse().ok()) == Some(wanted)
+    };
+    !is("strimzi.io/managed", false) && !is("strimzi.io/pause-reconciliation", true)
+}
+
 impl StrimziResources {
     /// The entries that a resource declares.
     pub fn add(&mut self, resource: &Value) -> Result<Manifest, String> {
@@ -144,7 +156,9 @@ impl StrimziResources {
         let name = resource["metadata"]["name"].as_str();
         let name = name.ok_or("metadata.name is missing, or needs quotes");
         match (kind, version.starts_with(GROUP)) {
-            ("KafkaTopic", true) => return Ok(self.topic(name?, spec(resource)?)),
+            ("KafkaTopic", true) => {
+                return Ok(self.topic(name?, spec(resource)?, is_managed(resource)));
+            }
             ("KafkaUser", true) => return self.user(name?, spec(resource)?),
             ("KafkaTopic" | "KafkaUser" | "Topic" | "User", false) => {
                 return Err(format!(
@@ -162,11 +176,16 @@ impl StrimziResources {
         Ok(Manifest::default())
     }
 
-    fn topic(&mut self, name: &str, spec: StrimziTopic) -> Manifest {
+    fn topic(&mut self, name: &str, spec: StrimziTopic, is_managed: bool) -> Manifest {
         let name = spec.topic_name.unwrap_or_else(|| name.to_owned());
         if INTERNAL_TOPICS.contains(&name.as_str()) {
             self.skipped.insert(format!("the internal topic {name}"));
             return Manifest::default();
+        }
+        if !is_managed {
+            self.skipped.insert(format!("the unmanaged topic {name}"));
+            self.unmanaged.insert(name);
+            return Manifest { topics: Some(Vec::new()), ..Manifest::default() };
         }
         let topic = DeclaredTopic {
             name,

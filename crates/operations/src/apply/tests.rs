@@ -196,3 +196,15 @@ fn resources_of_strimzi_declare_topics_users_acls_and_quotas() {
         assert_eq!(declared.users.unwrap()["bob"].password.as_deref(), Some("hush"));
     }
 }
+
+#[test]
+fn a_topic_that_strimzi_would_not_apply_is_neither_changed_nor_pruned() {
+    for annotation in ["strimzi.io/managed: 'false'", "strimzi.io/pause-reconciliation: true"] {
+        let resource = |name: &String| {
+            let name = format!("'{name}', annotations: {{{annotation}}}");
+            strimzi("KafkaTopic", &name, "{config: {retention.ms: 1}}")
+        };
+        let resources: Vec<_> = present().topics.keys().map(resource).collect();
+        assert_eq!(plan(&resources.join("\n---\n"), true), [""; 0]);
+    }
+}

@@ -176,7 +176,7 @@ fn size(context: &Context, topic: &NewTopic<'_>) -> Result<(i32, i16), ServiceEr
     let partitions = topic.partitions.unwrap_or(context.options.num_partitions);
     if !(1..=limits::PARTITIONS_PER_TOPIC_MAX).contains(&partitions) {
         let most = limits::PARTITIONS_PER_TOPIC_MAX;
-        let message = format!("Number of partitions must be from 1 to {most}, or -1");
+        let message = format!("Number of partitions must be from 1 to {most}");
         return Err(ServiceError::new(Kind::InvalidPartitions, message));
     }
     let replication_factor =
