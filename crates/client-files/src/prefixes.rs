@@ -1,7 +1,8 @@
-//! The prefixes that Kafka Connect and Spring put before the keys of a client.
+//! The prefixes that Kafka Connect, Spring and Quarkus put before the keys of a client.
 
 /// The prefixes of frameworks, each before the shorter ones that it begins with.
-const FRAMEWORKS: [&str; 6] = [
+const FRAMEWORKS: [&str; 7] = [
+    "mp.messaging.connector.smallrye.kafka.",
     "spring.cloud.stream.kafka.streams.binder.",
     "spring.cloud.stream.kafka.binder.",
     "spring.kafka.",

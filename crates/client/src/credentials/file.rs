@@ -70,8 +70,12 @@ fn parse_with(
     if let Some(entry) = jaas::entry_of_file(text) {
         let file = PropertiesFile { lines: Vec::new(), variable };
         let mut options = ClientOptions::default();
-        let entry =
-            entry.and_then(|entry| expanded(&entry, false, |inner| file.resolve(inner, false)));
+        // Java takes any other placeholder of a JAAS file for a system property.
+        let resolve = |inner: &str| match file.resolve(inner, false)? {
+            None => Err("it has a placeholder of a Java property; write ${env:NAME}".to_owned()),
+            value => Ok(value),
+        };
+        let entry = entry.and_then(|entry| expanded(&entry, false, resolve));
         let added = entry.and_then(|entry| options.add(JAAS, &format!("{entry} ")));
         return added.map(|_| options).map_err(|reason| format!("a JAAS file: {reason}"));
     }
@@ -154,7 +158,8 @@ impl PropertiesFile<'_> {
         let (first, rest) =
             inner.split_once(':').map_or((inner, None), |(first, rest)| (first, Some(rest)));
         let is_word = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-        if first.len() < 3 && self.provider(first).is_none() || !first.chars().all(is_word) {
+        let is_short = first.len() < 3 && self.provider(first).is_none() && !is_spring;
+        if is_short || first.is_empty() || !first.chars().all(is_word) {
             return Ok(None);
         }
         let value = match (self.provider(first), rest) {
@@ -241,6 +246,7 @@ mod tests {
             format!("spring.kafka.properties[sasl.jaas.config]={LOGIN}\nspring.kafka.admin.fail-fast=a"),
             format!("spring.kafka.producer.properties.sasl.jaas.config={}", LOGIN.replace("hush", "${SECRET}")),
             "spring.kafka.jaas.options.username=${NAME:al}\nspring.kafka.jaas.options.password=${a.b}\na.b=hush".into(),
+            format!("mp.messaging.connector.smallrye-kafka.sasl.jaas.config={LOGIN}"),
             format!("config.providers=env\nsasl.jaas.config={}", LOGIN.replace("hush", "${env:SECRET}")),
             "config.providers.e.class=a.EnvVarConfigProvider\nuser=al\npass=${e:SECRET}\nacks=${env:NONE}".into(),
             format!("user=al\npass=${{file:{folder}/keys:b}}"),
@@ -258,6 +264,8 @@ mod tests {
         for (text, reason) in [
             (&*format!("KafkaServer {{ {LOGIN} }};"), "a JAAS file: it has no section KafkaClient"),
             ("KafkaClient { a.Krb5LoginModule required a=hush; };", "not supported"),
+            (&*LOGIN.replace("hush", "${P}"), "a Java property"),
+            ("spring.kafka.bootstrap-servers=${B}", "Spring's placeholder B"),
             ("\npass=${env:NONE}", "line 2: the variable NONE"),
             ("pass=${vault:hush:a}", "unsupported config provider"),
             ("spring.kafka.bootstrap-servers=${BROKERS}", "Spring's placeholder BROKERS"),
