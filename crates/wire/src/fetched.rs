@@ -31,7 +31,7 @@ pub struct FetchedRecord<'a> {
 /// A batch after decompression.
 pub struct PlainBatch {
     header: BatchHeader,
-    body: Vec<u8>,
+    body: Bytes,
 }
 
 impl PlainBatch {
@@ -51,7 +51,12 @@ impl PlainBatch {
             let plain = decompress::plain(codec, packed, limits, scratch);
             plain.map_err(io::Error::other)?.read_to_end(&mut body)?;
         }
-        Ok(Self { header, body })
+        Ok(Self { header, body: body.into() })
+    }
+
+    /// A part of one of its records, without a copy.
+    pub fn share(&self, part: &[u8]) -> Bytes {
+        self.body.slice_ref(part)
     }
 
     /// The length of its records.
@@ -207,7 +212,7 @@ mod tests {
     }
 
     fn with_body(body: &[u8]) -> PlainBatch {
-        PlainBatch { header: batch::parse(&encoded(false)).unwrap(), body: body.to_vec() }
+        PlainBatch { header: batch::parse(&encoded(false)).unwrap(), body: body.to_vec().into() }
     }
 
     #[test]

@@ -31,7 +31,6 @@
 //! may.
 
 mod file;
-mod in_memory;
 mod pin;
 
 #[cfg(test)]
@@ -41,6 +40,7 @@ use std::io;
 use std::sync::Arc;
 
 use ottla_env::disk::Directory;
+use ottla_env::disk::FileInMemory;
 use ottla_format::codec::DecodeError;
 use ottla_model::{AppliedIndex, ClusterId};
 use ottla_state::State;
@@ -131,7 +131,7 @@ pub fn load_bytes(
     bytes: Vec<u8>,
     cluster: ClusterId,
 ) -> Result<(SnapshotInfo, State), SnapshotError> {
-    file::load_file(Arc::new(in_memory::FileInMemory::new(bytes)), (name, name), cluster)
+    file::load_file(Arc::new(FileInMemory::new(bytes)), (name, name), cluster)
 }
 
 /// Writes a snapshot of `state` with `meta` into memory: the bytes of its whole file.
@@ -139,7 +139,7 @@ pub fn load_bytes(
 /// # Errors
 /// As [`Snapshots::write`].
 pub fn to_bytes(state: &State, meta: &[u8]) -> Result<Vec<u8>, SnapshotError> {
-    let file = Arc::new(in_memory::FileInMemory::default());
+    let file = Arc::new(FileInMemory::default());
     file::write_file(file.clone(), "the snapshot", state, meta)?;
     Ok(file.take())
 }

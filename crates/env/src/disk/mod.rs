@@ -10,6 +10,7 @@
 
 mod local;
 mod memory;
+mod volatile;
 
 #[cfg(test)]
 mod conformance_tests;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 
 pub use local::LocalDisk;
 pub use memory::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
+pub use volatile::{FileInMemory, VolatileDisk};
 
 /// A disk.
 pub trait Disk: Debug + Send + Sync + 'static {

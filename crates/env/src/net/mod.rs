@@ -7,6 +7,7 @@
 mod datagrams;
 mod layer;
 mod peer_close;
+mod pipe;
 mod simulated;
 mod socket;
 
@@ -18,6 +19,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 pub use datagrams::DatagramSender;
 pub use layer::LayerReader;
 pub use peer_close::PeerClose;
+pub use pipe::pipe;
 pub use simulated::{ConnectFuture, SimulatedListener, SimulatedReader, SimulatedWriter};
 pub use socket::{Socket, SocketReader, SocketWriter};
 
