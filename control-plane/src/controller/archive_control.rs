@@ -12,6 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::archive::ArchiveListing;
+use crate::archive::bucket_log::BucketLog;
 use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
 use crate::state::State;
 
@@ -69,9 +70,15 @@ pub(crate) struct ArchiveControl {
     /// The start that a purge waits for.
     pub wanted_start: watch::Sender<AppliedIndex>,
     hurried: Arc<Notify>,
+    /// The log of a controller without a disk. It is the archive, and no archiver runs.
+    pub bucket_log: Option<BucketLog>,
 }
 
 impl ArchiveControl {
+    pub fn new(bucket_log: Option<BucketLog>) -> Self {
+        Self { bucket_log, ..Self::default() }
+    }
+
     /// Begins the archive.
     pub fn begin(&self, options: ArchiveOptions) {
         self.options.send_replace(Some(options));

@@ -1,4 +1,4 @@
-//! openraft's `RaftLogStorage` over the Raft log.
+//! openraft's `RaftLogStorage` over the Raft log. With a [`BucketLog`], an entry is durable once the bucket has it.
 
 use std::fmt::Debug;
 use std::io;
@@ -7,24 +7,69 @@ use std::ops::{Bound, Range, RangeBounds};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::{OptionalSend, RaftLogReader};
+use ottla_format::command::CommandBody;
+use ottla_format::raft_entry::EntryContent;
+use ottla_model::AppliedIndex;
 
+use super::StateMachine;
 use super::types::{
     TypeConfig, log_entry, log_id, raft_entry, raft_log_id, raft_vote, vote_record,
 };
+use crate::archive::bucket_log::{BucketLog, LogAppend};
 use crate::limits::APPEND_BYTES_MAX;
-use crate::raft_log::{LogIdentity, RaftLog};
+use crate::raft_log::{LogEntry, LogIdentity, OnDurable, RaftLog};
 
 /// The log and vote of this node, for writing and reading.
 #[derive(Clone, Debug)]
 pub struct LogStore {
     log: RaftLog,
     identity: LogIdentity,
+    bucket: Option<BucketSink>,
+}
+
+/// The way of entries into the bucket.
+#[derive(Clone, Debug)]
+struct BucketSink {
+    log: BucketLog,
+    machine: StateMachine,
+    /// The last entry that is not dispensable.
+    last_change: AppliedIndex,
+}
+
+impl BucketSink {
+    /// Whether the loss of an entry would change nothing that a client relies on. An idle cluster writes such entries.
+    fn is_dispensable(&self, entry: &LogEntry) -> bool {
+        let EntryContent::Command(_) = entry.entry.payload else { return true };
+        match entry.command.as_ref().map(|command| command.body.content()) {
+            Some(CommandBody::Tick) => true,
+            // Consumers repeat their offsets every few seconds.
+            Some(CommandBody::CommitOffsets(commit)) => self
+                .machine
+                .with(|state| state.applied() >= self.last_change && state.has_offsets_of(commit)),
+            _ => false,
+        }
+    }
+
+    async fn append(&mut self, entries: &[LogEntry], on_durable: OnDurable) -> io::Result<()> {
+        let are_dispensable = entries.iter().all(|entry| self.is_dispensable(entry));
+        if let Some(last) = entries.last().filter(|_| !are_dispensable) {
+            self.last_change = AppliedIndex(last.entry.id.index);
+        }
+        let entries = entries.iter().map(|logged| logged.entry.clone()).collect();
+        self.log.append(LogAppend { entries, are_dispensable, on_durable }).await
+    }
 }
 
 impl LogStore {
     /// The log of the node with this identity.
     pub fn new(log: RaftLog, identity: LogIdentity) -> Self {
-        Self { log, identity }
+        Self { log, identity, bucket: None }
+    }
+
+    /// The same with the log in a bucket, if there is one. That is for the only voter.
+    pub fn with_bucket(self, log: Option<BucketLog>, machine: &StateMachine) -> Self {
+        let sink = |log| BucketSink { log, machine: machine.clone(), last_change: AppliedIndex(0) };
+        Self { bucket: log.map(sink), ..self }
     }
 }
 
@@ -105,8 +150,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = EntryOf<TypeConfig>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries.into_iter().map(log_entry).collect();
-        self.log.append(entries, Box::new(|result| callback.io_completed(result))).await
+        let entries: Vec<LogEntry> = entries.into_iter().map(log_entry).collect();
+        let on_durable: OnDurable = Box::new(|result| callback.io_completed(result));
+        let Some(bucket) = &mut self.bucket else {
+            return self.log.append(entries, on_durable).await;
+        };
+        // First, so that Raft can read the entries that it hears are durable.
+        self.log.append(entries.clone(), Box::new(drop)).await?;
+        bucket.append(&entries, on_durable).await
     }
 
     async fn truncate_after(

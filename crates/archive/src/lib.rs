@@ -51,7 +51,9 @@
 //! Purging the log no further than the archive: a store that is away for days would fill the disk. One
 //! object that is overwritten: no key is written twice, and an old leader could undo a new one's work.
 
+pub mod bucket_log;
 pub mod claims;
+mod follower;
 pub mod limits;
 mod line_writer;
 mod listing;
@@ -69,6 +71,7 @@ use thiserror::Error;
 use crate::snapshot::SnapshotError;
 
 pub use claims::{fence_for_loss, fence_for_restore, has_claim, newest_claim};
+pub use follower::ArchiveFollower;
 pub use line_writer::LineWriter;
 pub use listing::{ArchiveListing, LogTail};
 pub use lost_changes::LostChange;

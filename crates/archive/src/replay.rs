@@ -75,7 +75,7 @@ pub async fn read_archive_at(
     read_listed(store, cluster, &listing.at(time)).await
 }
 
-async fn read_listed(
+pub(crate) async fn read_listed(
     store: &dyn Store,
     cluster: ClusterId,
     listing: &ArchiveListing,
@@ -116,18 +116,10 @@ async fn read_newest_snapshot(
     (listing, line): (&ArchiveListing, ArchiveLine),
 ) -> Result<ArchivedState, ArchiveError> {
     let mut archived = ArchivedState {
-        line,
         unused_line: listing.unused_line(),
-        snapshot: None,
-        damaged: Vec::new(),
-        damaged_up_to: None,
-        pieces: 0,
         written: listing.log_written(line),
         line_begin: listing.line_begin(line),
-        next: 0,
-        next_piece: 0,
-        controllers: Vec::new(),
-        state: State::new(cluster),
+        ..ArchivedState::before_first_entry(cluster, line)
     };
     let mut last_error = None;
     for snapshot in listing.snapshots(line) {
@@ -202,6 +194,23 @@ fn addresses(membership: &Membership) -> Vec<HostPort> {
 }
 
 impl ArchivedState {
+    pub(crate) fn before_first_entry(cluster: ClusterId, line: ArchiveLine) -> Self {
+        Self {
+            line,
+            unused_line: line,
+            snapshot: None,
+            damaged: Vec::new(),
+            damaged_up_to: None,
+            pieces: 0,
+            written: TimestampMs::default(),
+            line_begin: None,
+            next: 0,
+            next_piece: 0,
+            controllers: Vec::new(),
+            state: State::new(cluster),
+        }
+    }
+
     /// Whether a snapshot that cannot be read has a newer state, because the log behind this one ends too early. A
     /// backup has no log.
     pub fn is_outdated(&self) -> bool {

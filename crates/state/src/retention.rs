@@ -167,6 +167,25 @@ impl State {
         trims
     }
 
+    /// Trims that leave no record of these objects, and so none before them either. As many as one command may have.
+    pub fn trims_through(&self, objects: &BTreeSet<ObjectId>) -> Vec<PartitionTrim> {
+        let is_named =
+            |extent: &ExtentEntry| extent.object().is_some_and(|id| objects.contains(&id));
+        let mut trims = Vec::new();
+        let mut extents_left = EXTENTS_TRIMMED_MAX;
+        for (partition, state) in self.topics.partitions() {
+            let named = state.extents().iter().enumerate().filter(|(_, extent)| is_named(extent));
+            let count = named.last().map_or(0, |(at, _)| at + 1).min(extents_left);
+            let Some(last) = state.extents().iter().take(count).last() else { continue };
+            trims.push(PartitionTrim { partition, log_start: last.last_offset().plus(1) });
+            extents_left -= count;
+            if extents_left == 0 || trims.len() == RETENTION_PARTITIONS {
+                break;
+            }
+        }
+        trims
+    }
+
     /// The log start that a partition should have, and the number of its expired extents, of which there are
     /// `extents_max` at most.
     pub(super) fn retained_from(

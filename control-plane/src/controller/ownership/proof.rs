@@ -163,7 +163,8 @@ impl ProofGate {
         &self,
         start: ottla_model::AppliedIndex,
     ) -> Option<ottla_model::AppliedIndex> {
-        self.has_archive().then(|| self.archive.renew_to(start))
+        let of_bucket_log = self.archive.bucket_log.as_ref().map(|log| log.renew_to(start));
+        of_bucket_log.or_else(|| self.has_archive().then(|| self.archive.renew_to(start)))
     }
 
     /// See [`Query::ArchivedUpTo`](ottla_control_api::Query::ArchivedUpTo).

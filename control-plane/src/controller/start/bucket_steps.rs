@@ -7,6 +7,7 @@ use ottla_object_io::StoreError;
 
 use super::open_files::OpenedFiles;
 use super::start_stop::{Controller, OpenedController};
+use crate::archive::bucket_log::BucketLog;
 use crate::controller::archive_control::ArchiveOptions;
 use crate::controller::bucket_control::BucketOptions;
 use crate::controller::error::StartError;
@@ -19,6 +20,12 @@ impl OpenedController {
     pub fn history(&self) -> OwnHistory {
         let OpenedFiles { log, state, last_claim, .. } = &self.files;
         OwnHistory { log: log.clone(), state: state.clone(), last_claim: last_claim.clone() }
+    }
+
+    /// Has the only voter commit its entries by writing them to a bucket, whose log ends with the state in these files.
+    /// It then needs neither a claim nor an archive of its own.
+    pub fn log_to(&mut self, log: BucketLog) {
+        self.bucket_log = Some(log);
     }
 
     /// The losses that the state in these files has accepted.

@@ -33,6 +33,7 @@ use super::founding::find_or_make_identity;
 use super::open_files::{OpenedFiles, open_files};
 use super::start_raft::{elect_only_voter, start_raft};
 use super::tasks::ControllerTasks;
+use crate::archive::bucket_log::BucketLog;
 use crate::checkpoint::CheckpointWriter;
 use crate::controller::archive_control::ArchiveControl;
 use crate::controller::bucket_control::BucketControl;
@@ -65,6 +66,8 @@ pub struct OpenedController {
     pub(crate) files: OpenedFiles,
     /// An entry that the cluster is known to have had.
     pub(crate) height: AppliedIndex,
+    /// Takes the place of the disk.
+    pub(crate) bucket_log: Option<BucketLog>,
 }
 
 /// A running controller.
@@ -336,7 +339,7 @@ impl OpenedController {
         options.raft_server.introduce(introduction);
         let random = random.clone();
         let height = AppliedIndex(0);
-        Ok(Self { options, random, metrics, vital, introduction, files, height })
+        Ok(Self { options, random, metrics, vital, introduction, files, height, bucket_log: None })
     }
 
     /// The cluster.
@@ -364,12 +367,13 @@ impl OpenedController {
     }
 
     async fn start_parts(self, clock: Clock) -> Result<Controller, StartError> {
-        let Self { options, random, metrics, vital, introduction, files, height } = self;
+        let Self { options, random, metrics, vital, introduction, files, height, bucket_log } =
+            self;
         let last = AppliedIndex(files.last_entry);
         let OpenedFiles { directory, identity, state, position, log, writer, .. } = files;
         let OpenedFiles { snapshots, receiver, newest, checkpoint, last_claim, .. } = files;
         let machine = StateMachine::new(state, position);
-        let store = LogStore::new(log.clone(), identity);
+        let store = LogStore::new(log.clone(), identity).with_bucket(bucket_log.clone(), &machine);
         let filled = log.segments_filled();
         let state_machine = StateMachineStore::new(
             machine.clone(),
@@ -403,7 +407,7 @@ impl OpenedController {
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
         let bucket = BucketControl::new(directory.clone(), last.0, last_claim);
-        let archive = ArchiveControl::default();
+        let archive = ArchiveControl::new(bucket_log);
         let parts =
             ControllerParts { raft, machine, log, clock, metrics, vital, archive, bucket, loans };
         let tasks = ControllerTasks::start(&parts, &options, introduction, (snapshots, filled));

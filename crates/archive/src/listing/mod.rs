@@ -78,6 +78,14 @@ impl ArchiveListing {
         Ok(Self::new(cluster, &log, &snapshots))
     }
 
+    /// Lists its snapshots alone.
+    ///
+    /// # Errors
+    /// When the store does not answer.
+    pub async fn read_snapshots(store: &dyn Store, cluster: ClusterId) -> Result<Self, StoreError> {
+        Ok(Self::new(cluster, &[], &store.list(&keys::archived_snapshot_folder(cluster)).await?))
+    }
+
     fn new(cluster: ClusterId, log: &[ListedObject], snapshots: &[ListedObject]) -> Self {
         let piece = |object: &ListedObject| {
             let listed =

@@ -6,4 +6,5 @@ mod groups;
 mod node;
 mod scenarios;
 mod sweep;
+mod takeovers;
 mod watch;
