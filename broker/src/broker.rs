@@ -9,10 +9,12 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 
 use ottla_env::VitalTasks;
+use ottla_env::net::{self, Socket};
 use ottla_service::{
     BrokerEnd, BrokerOptions, BrokerParts, ListenerOptions, RegisteredService, RunningService,
     ServiceStartError,
 };
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::forwarding::KafkaForwarding;
@@ -40,8 +42,21 @@ pub struct Broker {
     /// In the order of the listeners.
     local_addresses: Vec<SocketAddr>,
     listener: JoinHandle<()>,
+    door: InProcessDoor,
     /// Notices a panic of the listener.
     vital: VitalTasks,
+}
+
+/// Opens connections to a broker from its own process, without a port. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct InProcessDoor(mpsc::Sender<Socket>);
+
+impl InProcessDoor {
+    /// A connection that speaks Kafka's protocol; `None` once the broker stops.
+    pub async fn connect(&self) -> Option<Socket> {
+        let (near, far) = net::pipe();
+        self.0.send(far).await.ok().map(|()| near)
+    }
 }
 
 impl Deref for Broker {
@@ -64,10 +79,11 @@ impl Broker {
         let listening = listen(bound)?;
         let running = registered.start(&KafkaForwarding).await?;
         let vital = VitalTasks::default();
-        let listener =
-            vital.spawn("the listener", listener::serve(listening, running.service().clone()));
+        let (door, in_process) = mpsc::channel(1);
+        let serving = listener::serve(listening, in_process, running.service().clone());
+        let listener = vital.spawn("the listener", serving);
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
-        Ok(Self { running, local_addresses, listener, vital })
+        Ok(Self { running, local_addresses, listener, door: InProcessDoor(door), vital })
     }
 
     /// The address of its first listener.
@@ -78,6 +94,11 @@ impl Broker {
     /// The addresses of its listeners, in the order of the options.
     pub fn local_addresses(&self) -> &[SocketAddr] {
         &self.local_addresses
+    }
+
+    /// Its entrance for clients in this process.
+    pub fn door(&self) -> &InProcessDoor {
+        &self.door
     }
 
     /// Waits until the broker has ended by itself. The process should then drain and end.

@@ -29,6 +29,7 @@ pub(crate) trait KafkaError {
 impl KafkaError for ServiceErrorKind {
     fn kafka(&self) -> Kafka {
         match *self {
+            Self::Injected(code) => Kafka::try_from_code(code).unwrap_or(Kafka::UnknownServerError),
             Self::UnknownTopic => Kafka::UnknownTopicOrPartition,
             Self::UnknownTopicId => Kafka::UnknownTopicId,
             Self::InvalidTopic => Kafka::InvalidTopicException,

@@ -33,4 +33,4 @@ mod testing;
 mod tests;
 
 pub use api::rights::reference_page as rights_page;
-pub use broker::{Broker, BrokerStartError};
+pub use broker::{Broker, BrokerStartError, InProcessDoor};

@@ -51,6 +51,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "record_check",
             "registration",
             "client_errors",
+            "injected_faults",
             "stop",
             "caller",
             "options",

@@ -113,6 +113,7 @@
 //! in a handler ends this task, and with it this connection only.
 
 mod farewell;
+mod faults;
 mod lobby;
 mod log;
 mod login;
@@ -379,6 +380,7 @@ async fn serve_halves(
         biased;
         end = halves => end,
         Some(end) = OptionFuture::from(login_end) => end,
+        () = service.injected_faults().until_dropped() => ConnectionEnd::Closed,
     }
 }
 

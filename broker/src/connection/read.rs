@@ -13,6 +13,7 @@ use ottla_wire::frame::{FrameHead, FrameReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
+use super::faults::{injected_fault, refusal_of, with_effect};
 use super::receive::{self, closed_for_long};
 use super::sasl::SaslReply;
 use super::timing::ReadTiming;
@@ -168,6 +169,7 @@ impl ReadingHalf<'_> {
         let api = request.api.name;
         request.quotas = quotas;
         let stake = stakes::stake_of(request.api.key);
+        let injected = injected_fault(self.service, request.api).await?;
         let late = self.timing.check(self.service, self.frames.get_ref(), caller, stake)?;
         let is_alone = self.in_flight.available_permits() + 1 == limits::IN_FLIGHT_MAX;
         let grace =
@@ -182,7 +184,8 @@ impl ReadingHalf<'_> {
             fetch_session: &mut self.fetch_session,
             fetch_sessions: Some(fetch_sessions),
         };
-        let pending = run_handler(&self.frames, kind, forwarding::start(scope, late)).await?;
+        let handler = forwarding::start(scope, late.or_else(|| refusal_of(injected)));
+        let pending = with_effect(run_handler(&self.frames, kind, handler).await?, injected);
         self.channel.traffic.note_request(&self.info.caller);
 
         let watched =

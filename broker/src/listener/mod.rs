@@ -14,16 +14,17 @@ mod secure;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, select_all};
 use ottla_env::net::{Bound, Listener, Socket};
-use ottla_model::ClientKey;
+use ottla_model::{ClientKey, Principal};
 use ottla_service::client_errors::ErrorClient;
 use ottla_service::stop::StopPhase;
 use ottla_service::{ListenerOptions, Service};
+use tokio::sync::mpsc;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -79,7 +80,11 @@ struct Connections {
 
 /// Accepts connections until the broker stops, then waits for the open ones to end. Those that
 /// have not ended after [`limits::DRAIN_MAX`] are cut.
-pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
+pub(crate) async fn serve(
+    listeners: Vec<NamedListener>,
+    mut in_process: mpsc::Receiver<Socket>,
+    service: Service,
+) {
     let mut connections = Connections::new(service.clone());
     let mut rate = AcceptRate::new(service.options().edge.connections_rate);
     let mut turn = 0;
@@ -92,6 +97,7 @@ pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
             biased;
             () = service.stop().until(StopPhase::Farewell) => break,
             Some(ended) = connections.tasks.join_next_with_id() => connections.ended(ended),
+            Some(socket) = in_process.recv() => connections.accept_in_process(socket),
             accepted = next => match accepted {
                 Ok((listener, socket, address)) => {
                     turn += 1;
@@ -107,7 +113,7 @@ pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
         }
     }
     // Closed first: a client that connects now is refused instead of waiting.
-    drop(listeners);
+    drop((listeners, in_process));
     let deadline = Instant::now() + limits::DRAIN_MAX;
     while let Ok(Some(ended)) = timeout_at(deadline, connections.tasks.join_next_with_id()).await {
         connections.ended(ended);
@@ -274,6 +280,14 @@ impl Connections {
         true
     }
 
+    /// Serves a connection of this process. It passes no listener, and so needs no login.
+    fn accept_in_process(&mut self, socket: Socket) {
+        let address = (Ipv4Addr::LOCALHOST, 0).into();
+        let caller = self.service.local_caller(Principal::anonymous(), address, "");
+        let sessions = self.fetch_sessions.clone();
+        self.tasks.spawn(connection::serve(self.service.clone(), sessions, socket, caller, None));
+    }
+
     fn ended(&mut self, ended: Result<(Id, ()), JoinError>) {
         let id = match ended {
             Ok((id, ())) => id,
@@ -351,7 +365,8 @@ mod tests {
             net::listen(address).unwrap()
         };
         let listeners = vec![NamedListener { options: Arc::default(), listener }];
-        let serving = tokio::spawn(serve(listeners, world.broker.service().clone()));
+        let serving =
+            tokio::spawn(serve(listeners, mpsc::channel(1).1, world.broker.service().clone()));
         let connect = |client: [u8; 4]| network.connect_from(client.into(), address);
         let mut refused = Vec::new();
         for _ in 0..=100 {

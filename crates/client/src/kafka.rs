@@ -1,4 +1,4 @@
-//! A small Kafka client for the command line: one connection, one request at a time.
+//! A small Kafka client for the command line and the library: one connection, one request at a time.
 //!
 //! A first request that fails or stays unanswered makes it ask whether the port is a Kafka listener at all,
 //! and whether it demands a login.
@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     ApiKey, MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
@@ -37,6 +37,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest response: the metadata of a hundred thousand partitions has a few megabytes.
 const RESPONSE_BYTES_MAX: u32 = 256 << 20;
+
+/// The memory that the length of a response reserves before its bytes arrive.
+const RESPONSE_BYTES_RESERVED: usize = 8 << 20;
 
 const CLIENT_ID: &str = "ottla-cli";
 
@@ -153,6 +156,13 @@ impl KafkaClient {
         })
     }
 
+    /// A client on a connection that needs neither TLS nor a login, and is known to lead to a broker.
+    pub fn over(context: &Arc<ClientContext>, socket: Socket, broker: HostPort) -> Self {
+        // Only a first request asks whether the port is the right one.
+        let last = 1;
+        Self { context: Arc::clone(context), broker, socket, last, head: Vec::new(), session: None }
+    }
+
     /// The context of the connection.
     pub fn context(&self) -> &Arc<ClientContext> {
         &self.context
@@ -230,21 +240,19 @@ impl KafkaClient {
         version: i16,
         request: &R,
     ) -> anyhow::Result<R::Response> {
-        self.last += 1;
+        self.last = self.last % i32::MAX + 1;
         let client_id = self.context.security.client_id.as_deref().unwrap_or(CLIENT_ID);
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.last)
             .with_client_id(Some(text(client_id)));
-        let mut body = BytesMut::new();
-        header.encode(&mut body, R::header_version(version))?;
+        let mut start = BytesMut::new();
+        header.encode(&mut start, R::header_version(version))?;
         let key = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
-        body.put(MessageCodec::request(key, version).encode(request)?);
-        let mut frame = BytesMut::with_capacity(body.len() + 4);
-        frame.put_u32(u32::try_from(body.len())?);
-        frame.put(body);
-        self.socket.write_all(&frame).await?;
+        let body = MessageCodec::request(key, version).encode(request)?;
+        let length = u32::try_from(start.len() + body.len())?.to_be_bytes();
+        self.socket.write_all_buf(&mut Buf::chain(&length[..], start).chain(body)).await?;
         self.socket.flush().await?;
 
         let mut head = [0; 8];
@@ -256,7 +264,8 @@ impl KafkaClient {
             (4..=RESPONSE_BYTES_MAX).contains(&length) && correlation == self.last,
             "the answer is not a Kafka response"
         );
-        let mut frame = head[4..].to_vec();
+        let mut frame = Vec::with_capacity((length as usize).min(RESPONSE_BYTES_RESERVED));
+        frame.extend_from_slice(&head[4..]);
         (&mut self.socket).take(u64::from(length) - 4).read_to_end(&mut frame).await?;
         if frame.len() < length as usize {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());

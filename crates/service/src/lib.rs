@@ -23,6 +23,7 @@
 //! | [`late_requests`], `pauses` | requests that their clients have given up; pauses of this process |
 //! | `producer_ids`, `denied_sequences`, `record_check`, [`registration`] | services with one task each |
 //! | [`client_errors`] | the errors and throttles that clients keep getting |
+//! | [`injected_faults`] | the faults that tests ask for |
 //! | [`stop`] | the phases of a stop |
 //! | `caller`, `options`, [`memory_limits`], [`limits`] | the identity of a client; settings; bounds |
 
@@ -33,6 +34,7 @@ pub mod cluster_settings;
 pub mod configs;
 mod context;
 mod denied_sequences;
+pub mod injected_faults;
 mod inline_terms;
 pub mod late_requests;
 pub mod limits;

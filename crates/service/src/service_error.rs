@@ -114,6 +114,8 @@ pub enum ServiceErrorKind {
     ShareSessionLimit,
     /// The member does not hold an acknowledged record.
     InvalidRecordState,
+    /// A test has asked for this error code of Kafka.
+    Injected(i16),
 
     /// A credential is invalid.
     UnacceptableCredential,

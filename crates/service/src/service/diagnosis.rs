@@ -1,4 +1,4 @@
-//! The broker's knowledge for `ottla doctor`. These operations have no caller: they are for the node itself.
+//! The broker's knowledge for `ottla doctor`, and its faults for tests. These operations have no caller: they are for the node itself.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::{Caller, Service};
 use crate::client_errors::{ClientErrors, ErrorResource, LastingError};
+use crate::injected_faults::InjectedFaults;
 use crate::options::ListenerOptions;
 
 /// The client ids of probes that have not arrived.
@@ -38,6 +39,11 @@ impl Service {
     /// The table in which front ends note the errors of their clients.
     pub fn client_errors(&self) -> &Arc<ClientErrors> {
         &self.client_errors
+    }
+
+    /// The faults that a test has asked for.
+    pub fn injected_faults(&self) -> &Arc<InjectedFaults> {
+        &self.injected_faults
     }
 
     /// Its lasting errors, with the names of the topics that exist.

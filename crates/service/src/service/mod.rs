@@ -149,6 +149,7 @@ use self::resolver::Resolver;
 use crate::caller::Stake;
 use crate::client_errors::ClientErrors;
 use crate::context::Context;
+use crate::injected_faults::InjectedFaults;
 use crate::late_requests::{FencedControl, RequestFence};
 use crate::security::BrokerSecurity;
 use crate::security::quotas::QuotaLedger;
@@ -164,6 +165,7 @@ pub struct Service {
     channels: Arc<AtomicU64>,
     traffic: Arc<traffic::BrokerTraffic>,
     client_errors: Arc<ClientErrors>,
+    injected_faults: Arc<InjectedFaults>,
     probes: Arc<diagnosis::AwaitedProbes>,
     share: Arc<ShareDelivery>,
     /// The other nodes; `None` for a broker that reaches none.
@@ -196,6 +198,7 @@ impl Service {
             channels: Arc::default(),
             traffic: Arc::default(),
             client_errors,
+            injected_faults: Arc::default(),
             probes: Arc::default(),
             peers: zone.map(|member| member.peers.clone()),
             offered: zone.map(|member| member.services.clone()),
