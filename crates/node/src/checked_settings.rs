@@ -140,6 +140,9 @@ fn check_controller(options: &NodeOptions) -> Result<(), OptionsError> {
         "controller.raise_feature_level_to is {level}, but this node supports feature levels up \
          to {max}: lower it, or check the node's version and node.feature_level_max"
     );
+    if options.controller.bucket_only {
+        return Ok(());
+    }
     check_directory(&options.data_dir, "node.data_dir (--data-dir)")
 }
 

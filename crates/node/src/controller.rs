@@ -174,7 +174,7 @@ fn has_archive(options: &NodeOptions) -> bool {
     is_lasting && !options.controller.archive_interval.is_zero()
 }
 
-fn controller_options(
+pub(crate) fn controller_options(
     context: &StartContext<'_>,
     disk: Arc<dyn Disk>,
     rpc: &NodeRpc,

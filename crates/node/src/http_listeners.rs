@@ -15,6 +15,7 @@ use ottla_env::net::Bound;
 use ottla_http_server::limits::CONNECTIONS;
 use ottla_http_server::{HttpApi, HttpMemory, HttpServer, HttpServerParts};
 use ottla_registry::Registry;
+#[cfg(feature = "rest")]
 use ottla_rest::RestState;
 
 use crate::limits::HTTP_FILES_SHARE;
@@ -109,6 +110,7 @@ pub(crate) struct HttpListeners {
     reserved: Vec<ReservedPort>,
     running: Vec<RunningApi>,
     /// The consumer instances and other state behind the REST API.
+    #[cfg(feature = "rest")]
     rest: Option<RestState>,
     /// The limit of each listener.
     connections_max: usize,
@@ -156,7 +158,7 @@ impl HttpListeners {
                 memory: memory.clone(),
                 connections_max: self.connections_max,
             };
-            let started = HttpServer::start(listener, self.routes(api, registry), parts);
+            let started = HttpServer::start(listener, self.routes(options, registry)?, parts);
             let Some(server) = options.excuse(started)? else { continue };
             let connections_max = self.connections_max;
             tracing::info!(address = %server.address(), connections_max, "{} listens", api.title());
@@ -165,12 +167,23 @@ impl HttpListeners {
         Ok(())
     }
 
-    fn routes(&mut self, api: HttpApiKind, registry: &Registry) -> HttpApi {
-        match api {
-            HttpApiKind::Registry => ottla_registry::http_api(registry.clone()),
+    fn routes(
+        &mut self,
+        options: HttpListenerOptions,
+        registry: &Registry,
+    ) -> Result<HttpApi, NodeStartError> {
+        match options.api {
+            HttpApiKind::Registry => Ok(ottla_registry::http_api(registry.clone())),
+            #[cfg(feature = "rest")]
             HttpApiKind::Rest => {
                 let rest = RestState::start(registry.service().clone(), registry.clone());
-                ottla_rest::http_api(self.rest.insert(rest).clone())
+                Ok(ottla_rest::http_api(self.rest.insert(rest).clone()))
+            }
+            #[cfg(not(feature = "rest"))]
+            api @ HttpApiKind::Rest => {
+                let source =
+                    io::Error::other("this build lacks the feature `rest` of the crate ottla");
+                Err(NodeStartError::HttpListen { api, address: options.listen, source })
             }
         }
     }
@@ -189,14 +202,16 @@ impl HttpListeners {
         if self.running.is_empty() {
             return pending().await;
         }
-        let of_servers = self.running.iter().map(|running| running.server.failed().boxed());
-        let of_rest = self.rest.iter().map(|rest| rest.failed().boxed());
-        select_all(of_servers.chain(of_rest).collect::<Vec<_>>()).await.0
+        let failures = self.running.iter().map(|running| running.server.failed().boxed());
+        #[cfg(feature = "rest")]
+        let failures = failures.chain(self.rest.iter().map(|rest| rest.failed().boxed()));
+        select_all(failures.collect::<Vec<_>>()).await.0
     }
 
     /// Finishes the requests in flight, and closes the ports.
     pub async fn stop(self) {
         join_all(self.running.into_iter().map(|running| running.server.stop())).await;
+        #[cfg(feature = "rest")]
         if let Some(rest) = self.rest {
             rest.stop().await;
         }

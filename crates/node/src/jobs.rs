@@ -57,7 +57,7 @@ impl NodeJobs {
         store: Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
     ) -> Result<Self, NodeStartError> {
-        let StartContext { options, clock, random, metrics, .. } = context;
+        let StartContext { options, random, metrics, .. } = context;
         let mut session = None;
         let author = match broker {
             Some(broker) => broker.author(),
@@ -70,21 +70,7 @@ impl NodeJobs {
             random: random.clone(),
             metrics: Arc::clone(metrics),
         };
-        let merge = MergeParts {
-            cluster: rpc.cluster_id(),
-            store: Arc::clone(&store),
-            control: Arc::clone(&control) as Arc<_>,
-            random: random.clone(),
-            memory: options.broker.edge.memory,
-            metrics: Arc::clone(metrics),
-        };
-        let sweep = SweepParts {
-            cluster: rpc.cluster_id(),
-            store: Arc::clone(&store),
-            control: Arc::clone(&control) as Arc<_>,
-            clock: clock.clone(),
-            metrics: Arc::clone(metrics),
-        };
+        let (merge, sweep) = job_parts(context, rpc, &store, &control);
         let mut tasks = vec![
             host.start(JobId::MOVE, move_job(merge.clone(), Arc::clone(&control) as Arc<_>)),
             host.start(JobId::MERGE, merge_job(merge, options.jobs.merge)),
@@ -118,6 +104,31 @@ impl NodeJobs {
             session.leave().await;
         }
     }
+}
+
+/// The parts that merges and sweeps work with.
+pub(crate) fn job_parts(
+    context: &StartContext<'_>,
+    rpc: &NodeRpc,
+    store: &Arc<dyn Store>,
+    control: &Arc<dyn ControlPlane>,
+) -> (MergeParts, SweepParts) {
+    let merge = MergeParts {
+        cluster: rpc.cluster_id(),
+        store: Arc::clone(store),
+        control: Arc::clone(control) as Arc<_>,
+        random: context.random.clone(),
+        memory: context.options.broker.edge.memory,
+        metrics: Arc::clone(&context.metrics),
+    };
+    let sweep = SweepParts {
+        cluster: rpc.cluster_id(),
+        store: Arc::clone(store),
+        control: Arc::clone(control) as Arc<_>,
+        clock: context.clock.clone(),
+        metrics: Arc::clone(&context.metrics),
+    };
+    (merge, sweep)
 }
 
 async fn start_session(

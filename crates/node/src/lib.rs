@@ -17,6 +17,8 @@
 //!    The schema registry and the REST API follow (`http_listeners`).
 //! 8. The jobs start (`jobs`), and the node is ready.
 //!
+//! A node with only a bucket takes that over in place of steps 2 to 6 (`bucket_only`).
+//!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
 //!
 //! Settings always give a node its listeners. A program that embeds one can remove each from its [`NodeOptions`], and
@@ -33,6 +35,7 @@
 
 mod advertised_address;
 mod bucket;
+mod bucket_only;
 mod checked_settings;
 mod cluster_options;
 mod controller;
@@ -68,6 +71,7 @@ mod time_text;
 mod unfinished_copy;
 
 pub use advertised_address::unusable_addresses;
+pub use bucket_only::{BucketReader, BucketReaderError, BucketTurn, ReadOnlyFetch};
 pub use checked_settings::{CheckedSettings, fit_to_memory};
 pub use cluster_options::ClusterOptions;
 pub use controller::controller_settings;

@@ -97,3 +97,42 @@ pub const CERTIFICATE_WARNING_MAX: Duration = Duration::from_secs(14 * 86_400);
 /// A short-lived certificate gets its warning in the last of this many parts of its life. Tools such as cert-manager
 /// renew it when a third is left.
 pub const CERTIFICATE_WARNING_SHARE: i64 = 5;
+
+/// The size of a log file in memory. A controller keeps up to three.
+pub const VOLATILE_SEGMENT_BYTES: u64 = 4 << 20;
+
+/// A node that has handed its bucket over takes it back from a successor that has been idle for this long.
+pub const RETURN_AFTER_IDLE: Duration = Duration::from_secs(60);
+
+/// A start moves the inline records once they have this size. Until then, every start reads them.
+pub const UPKEEP_INLINE_BYTES: u64 = 256 << 10;
+
+/// The same in extents.
+pub const UPKEEP_INLINE_EXTENTS: u64 = 64;
+
+/// A start merges once there are so many objects of level 0.
+pub const UPKEEP_SMALL_OBJECTS: usize = 8;
+
+/// The time that a stop waits for the upkeep. The listing for orphans takes 272 requests.
+pub const UPKEEP_WAIT_MAX: Duration = Duration::from_secs(12);
+
+/// The longest time between two listings for objects that a lifecycle rule deletes.
+pub const LIFECYCLE_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+
+/// The interval at which the owner asks whether a reader has missed such an object.
+pub const LIFECYCLE_STEP: Duration = Duration::from_secs(1);
+
+/// The folders of such a listing that are read at the same time.
+pub const LIFECYCLE_LISTINGS_AT_ONCE: usize = 16;
+
+/// The time that a start waits for the rules of its bucket.
+pub const RULES_WAIT: Duration = Duration::from_secs(3);
+
+/// The pause between two requests of a read-only reader at the end of a busy archive.
+pub const FOLLOW_PAUSE_MIN: Duration = Duration::from_millis(20);
+
+/// The same for one that has been idle for eight seconds.
+pub const FOLLOW_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The steps in which such a reader catches up before it reads records. A writer may be as fast as itself.
+pub const FOLLOW_ROUNDS_MAX: usize = 64;

@@ -104,6 +104,7 @@ impl NodeOptions {
     /// # Errors
     /// When a setting is invalid, or contradicts another one.
     pub fn new(config: &Config) -> Result<Self, OptionsError> {
+        crate::bucket_only::check_settings(config)?;
         let data_dir = std::path::absolute(&config.node.data_dir).map_err(OptionsError::DataDir)?;
         let store_url = store_url(config.object_store.url.as_deref(), &data_dir);
         let parsed: StoreUrl = store_url.parse()?;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use ottla_broker::BrokerStartError;
 use ottla_control_api::CallError;
+use ottla_control_plane::archive::bucket_log::OwnershipError;
 use ottla_control_plane::controller::{StaleCopyError, StartError, StoreProofError};
 use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError, known_remedy};
@@ -93,6 +94,25 @@ pub enum NodeStartError {
     /// The marker that names the owner of the object store cannot be read.
     #[error("cannot read the object store's cluster marker{}", remedy_of(.0))]
     ReadMarker(#[source] StoreError),
+    /// A node with only a bucket has not become its owner.
+    #[error("cannot take over {url}")]
+    Ownership {
+        /// The store's URL.
+        url: String,
+        /// The reason.
+        source: OwnershipError,
+    },
+    /// A lifecycle rule would delete topics, offsets and users.
+    #[error(
+        "the lifecycle rule '{rule}' would delete the state with the records: replace it by one \
+         rule for the prefix {root}/wal/ and one for {root}/merged/"
+    )]
+    StateExpires {
+        /// The rule's id.
+        rule: String,
+        /// The folder of the cluster in the bucket.
+        root: String,
+    },
     /// The object store cannot be claimed for this cluster.
     #[error("{url}")]
     Claim {

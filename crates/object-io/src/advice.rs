@@ -1,7 +1,12 @@
 //! What an operator can do about an error of the store.
 
-use crate::access::{NO_CERTIFICATES, named_region};
 use crate::{StoreError, StoreErrorKind};
+
+/// The words before the bucket's region in a message.
+pub(crate) const BUCKET_IS_IN: &str = "the bucket is in region ";
+
+/// The cause in the errors of a machine that trusts no authority.
+pub(crate) const NO_CERTIFICATES: &str = "this machine has no CA certificates";
 
 /// The remedy for a store without space.
 const FULL_STORE_REMEDY: &str = "raise the store's quota or capacity; or delete topics or records, and \
@@ -160,6 +165,19 @@ pub fn advice(error: &StoreError) -> String {
         }
     };
     advice.to_owned()
+}
+
+/// The bucket's region in the text of an error.
+fn named_region(text: &str) -> Option<&str> {
+    leading_region(text.split_once(BUCKET_IS_IN)?.1)
+}
+
+/// The region at the start of a text, where it may be quoted.
+pub(crate) fn leading_region(text: &str) -> Option<&str> {
+    let quotes = ["'", "\"", "&#34;", "&#39;", "&quot;", "&apos;"];
+    let text = quotes.iter().find_map(|quote| text.strip_prefix(quote)).unwrap_or(text);
+    let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
+    text.split(is_end).next().filter(|region| !region.is_empty())
 }
 
 #[cfg(test)]

@@ -32,6 +32,10 @@
 //! # Absent knowledge
 //!
 //! This crate does not know the content of objects, their references, or when one can be deleted.
+#![cfg_attr(
+    not(feature = "cloud"),
+    allow(dead_code, unused_imports, reason = "the parts that all clouds share have no user then")
+)]
 
 mod access;
 mod accounting;

@@ -137,6 +137,17 @@ section! {
         /// whose clock was wrong: otherwise replicated time follows the wall clock at no more than
         /// twice real speed, and never backward. A step expires nothing.
         accept_clock_step_at: Option<u64> = "";
+        /// Keep the Raft log in the object store alone, and write no file. For a single node with
+        /// all roles, such as a container without a volume. Every change then waits for a request
+        /// to the store, and one process at a time owns the bucket.
+        bucket_only: bool = "false";
+        /// With `controller.bucket_only`, how long a start waits while another process owns the
+        /// bucket. It then fails with the owner's name. Not set: without a limit.
+        bucket_wait: Option<Duration> = "";
+        /// With `controller.bucket_only`, the age at which a lifecycle rule of the bucket deletes
+        /// objects with records. Partitions then begin behind the objects that are this old or
+        /// gone. Not set: a missing object is a fault.
+        lifecycle_age: Option<Duration> = "", range "1s" to "36500d";
     }
 }
 

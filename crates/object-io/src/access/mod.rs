@@ -8,24 +8,33 @@
 //! The source of the credentials is chosen once. A source that is configured and fails is an error: no
 //! later source replaces it, because that one signs as somebody else.
 
+#[cfg(feature = "cloud")]
 mod azure;
 mod endpoint;
+#[cfg(feature = "cloud")]
 mod google;
 mod renewed;
+#[cfg(feature = "cloud")]
 mod s3;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "cloud")]
 mod transport;
 mod variables;
 
 use tokio::time::timeout;
 
+#[cfg(feature = "cloud")]
 pub(crate) use self::azure::azure_builder;
 pub use self::endpoint::check_endpoint;
+#[cfg(feature = "cloud")]
 pub(crate) use self::google::google_builder;
 pub(crate) use self::renewed::MissingCredentials;
-pub(crate) use self::s3::{S3Access, named_region};
-pub(crate) use self::transport::{NO_CERTIFICATES, Transport};
+#[cfg(feature = "cloud")]
+pub(crate) use self::s3::S3Access;
+#[cfg(feature = "cloud")]
+pub(crate) use self::transport::Transport;
+#[cfg(feature = "cloud")]
 use self::variables::CloudVariables;
 use crate::limits::READ_TIMEOUT;
 use crate::{OpenError, Store, StoreOptions, StoreUrl, keys};
@@ -50,6 +59,7 @@ impl CloudAccess {
     ///
     /// # Errors
     /// When the settings, the variables of this process or the files that they name cannot work.
+    #[cfg(feature = "cloud")]
     pub fn resolve(url: &StoreUrl, options: &StoreOptions) -> Result<Option<Self>, OpenError> {
         let (variables, options) = (CloudVariables::of_process(), &options.s3);
         let access = match url.clone() {

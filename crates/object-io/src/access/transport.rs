@@ -12,12 +12,10 @@ use object_store::{Certificate, ClientOptions};
 
 use super::error_chain;
 use super::variables::{CloudVariables, NO_FILE_NAME, NamedValue, is_content, read_text};
+use crate::advice::NO_CERTIFICATES;
 use crate::limits::{
     CONNECT_TIMEOUT, CREDENTIAL_ATTEMPT_TIME_MAX, METADATA_CONNECT_TIMEOUT, WRITE_TIME_MAX,
 };
-
-/// The cause in the errors of a machine that trusts no authority.
-pub(crate) const NO_CERTIFICATES: &str = "this machine has no CA certificates";
 
 /// A pool of connections. It ignores the options of the client that uses it.
 #[derive(Clone, Debug)]

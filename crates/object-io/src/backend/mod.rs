@@ -1,18 +1,28 @@
 //! The back ends. Each uses a client of the crate `object_store`: through a [`CloudStore`] on the network, and
 //! otherwise through a [`ClientStore`]. A directory has its own implementation of reads and writes.
 
+#[cfg(feature = "cloud")]
 mod azure;
 mod bulk_delete;
 mod classify;
 mod client;
 mod cloud;
 mod file;
+#[cfg(feature = "cloud")]
 mod google;
+#[cfg(feature = "cloud")]
 mod s3;
+#[cfg(not(feature = "cloud"))]
+mod without_clouds;
 
 pub(crate) use client::ClientStore;
 pub use cloud::{CloudStore, UploadVerification};
+#[cfg(feature = "cloud")]
 pub(crate) use s3::ServerCopies;
+#[cfg(not(feature = "cloud"))]
+pub(crate) use without_clouds::{
+    NoServerCopies as ServerCopies, abort_s3_uploads, azure, google, s3,
+};
 
 use std::path::Path;
 use std::sync::Arc;
@@ -39,11 +49,13 @@ pub(crate) fn file(
 }
 
 /// A store in a bucket.
+#[cfg(feature = "cloud")]
 pub(crate) fn s3(bucket: &str, prefix: &str, options: &S3Options) -> Result<CloudStore, OpenError> {
     s3::open(bucket, prefix, options)
 }
 
 /// Aborts multipart uploads below a key that were begun before a time. Returns their number.
+#[cfg(feature = "cloud")]
 pub(crate) async fn abort_s3_uploads(
     bucket: &str,
     options: &S3Options,
@@ -53,6 +65,7 @@ pub(crate) async fn abort_s3_uploads(
 }
 
 /// A store in a container of Azure Blob Storage.
+#[cfg(feature = "cloud")]
 pub(crate) fn azure(
     container: &str,
     prefix: &str,
@@ -62,6 +75,7 @@ pub(crate) fn azure(
 }
 
 /// A store in a bucket of Google Cloud Storage.
+#[cfg(feature = "cloud")]
 pub(crate) fn google(
     bucket: &str,
     prefix: &str,

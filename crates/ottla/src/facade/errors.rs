@@ -28,6 +28,7 @@ pub fn of_start(error: NodeStartError) -> Error {
             Error::new(cause).context(context)
         }
         NodeStartError::Claim { source, .. } => Error::new(source).context(context),
+        NodeStartError::Ownership { source, .. } => Error::new(source).context(context),
         NodeStartError::Task(cause) => Error::new(cause).context(context),
         NodeStartError::Ended(cause) => Error::new(cause),
         NodeStartError::OpenStore(cause) => Error::new(cause),
@@ -44,6 +45,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         | NodeStartError::NodeIdInUse { .. }
         | NodeStartError::WrongStore { .. }
         | NodeStartError::Unfenced { .. }
+        | NodeStartError::StateExpires { .. }
         | NodeStartError::UnfinishedCopy { .. }
         | NodeStartError::Broker(_) => Error::msg(context),
     }

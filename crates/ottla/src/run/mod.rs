@@ -7,13 +7,15 @@
 mod banner;
 pub mod signals;
 
+use std::ops::ControlFlow;
+
 use anyhow::Context as _;
 use banner::Banner;
 use ottla_client::failure::Failure;
 use ottla_config::{LoadedConfig, LogFormat, Role};
 use ottla_node::{
-    CheckedSettings, DRAIN_MAX, HttpApiKind, MachineMemory, Node, NodeEnd, NodeEnvironment,
-    NodeOptions,
+    BucketTurn, CheckedSettings, DRAIN_MAX, HttpApiKind, MachineMemory, Node, NodeEnd,
+    NodeEnvironment, NodeOptions,
 };
 use ottla_operations::record_start;
 use ottla_telemetry::logs;
@@ -58,32 +60,42 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
              the hard limit (LimitNOFILE, ulimit -n) to {OPEN_FILES_MIN} or more"
         );
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("ottla")
-        .build()
-        .context("cannot start the runtime")?;
-    let ended = runtime.block_on(until_stopped(checked, settings));
-    // Tasks that still run are reads and writes without a caller.
-    runtime.shutdown_background();
-    logs::flush();
-    ended
+    let mut turn = BucketTurn::Wanted;
+    loop {
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .enable_all()
+            .thread_name("ottla")
+            .build()
+            .context("cannot start the runtime")?;
+        let ended = runtime.block_on(until_stopped(checked.clone(), settings, turn));
+        // Tasks that still run are reads and writes without a caller.
+        runtime.shutdown_background();
+        if !matches!(ended, Ok(ControlFlow::Continue(()))) {
+            logs::flush();
+            return ended.map(drop);
+        }
+        turn = BucketTurn::Returning;
+    }
 }
 
-/// Runs a node until a signal or a failure ends it.
-async fn until_stopped(checked: CheckedSettings, settings: &LoadedConfig) -> Result<(), Failure> {
+/// Runs a node until a signal or a failure ends it. Continues when it has handed its bucket over.
+async fn until_stopped(
+    checked: CheckedSettings,
+    settings: &LoadedConfig,
+    turn: BucketTurn,
+) -> Result<ControlFlow<()>, Failure> {
     let CheckedSettings { options, memory, .. } = checked;
     let mut signals = Signals::watch().context("cannot watch for signals")?;
     let node = tokio::select! {
         biased;
-        started = Node::start(&options, NodeEnvironment::default()) => started.map_err(anyhow::Error::from)?,
+        started = Box::pin(Node::start_in_turn(&options, NodeEnvironment::default(), turn)) => started.map_err(anyhow::Error::from)?,
         // No client has connected yet, so the start can be cut off.
         name = signals.next() => {
             tracing::info!("{name} during startup: exiting");
-            return Ok(());
+            return Ok(ControlFlow::Break(()));
         }
     };
-    if options.cluster.roles.has(Role::Controller)
+    if has_data_directory(&options)
         && let Err(error) = record_start(settings)
     {
         tracing::warn!(%error, "cannot record the settings in the data directory: pass --config to commands");
@@ -102,6 +114,9 @@ async fn until_stopped(checked: CheckedSettings, settings: &LoadedConfig) -> Res
         }
         end = node.ended() => Some(end),
     };
+    if failed.is_some() && node.has_handed_over() {
+        return Ok(ControlFlow::Continue(()));
+    }
     if let Some(end @ NodeEnd::Controller(_)) = failed {
         return Err(Failure::new(end));
     }
@@ -110,12 +125,19 @@ async fn until_stopped(checked: CheckedSettings, settings: &LoadedConfig) -> Res
     second_signal.abort();
     match (failed, stopped) {
         (Some(end), _) => Err(Failure::new(end)),
-        (None, Ok(stopped)) => stopped.map_err(Failure::new),
+        (None, Ok(stopped)) => stopped.map(ControlFlow::Break).map_err(Failure::new),
+        (None, Err(_)) if options.controller.bucket_only => Err(Failure::new(format!(
+            "graceful shutdown timed out after {DRAIN_MAX:?}; the bucket has all acknowledged records"
+        ))),
         (None, Err(_)) => Err(Failure::new(format!(
             "graceful shutdown timed out after {DRAIN_MAX:?}; acknowledged records are safe on the \
              controllers' disks, but the archive in the object store may lack the last ones"
         ))),
     }
+}
+
+fn has_data_directory(options: &NodeOptions) -> bool {
+    options.cluster.roles.has(Role::Controller) && !options.controller.bucket_only
 }
 
 fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
@@ -135,7 +157,7 @@ fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
         has_https: options.security.has_https(),
         has_console: options.security.has_console(),
         monitoring: node.monitoring_address(),
-        data_dir: options.cluster.roles.has(Role::Controller).then_some(&options.data_dir),
+        data_dir: has_data_directory(options).then_some(&options.data_dir),
         object_store: &options.store_url,
         cluster: node.cluster_id(),
         node: node.node_id(),

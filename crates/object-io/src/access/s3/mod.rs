@@ -22,7 +22,6 @@ use self::address::BucketAddress;
 use self::profile::{AwsVariables, ProfileFiles};
 use self::sdk::{FixedAddress, SdkCredentials, SdkTransport};
 use self::wrong_region::RegionErrors;
-pub(crate) use self::wrong_region::named_region;
 use super::renewed::no_retries;
 use super::transport::ConnectionPolicy;
 use super::variables::CloudVariables;

@@ -7,8 +7,7 @@ use async_trait::async_trait;
 use http::StatusCode;
 use object_store::client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService};
 
-/// The words before the bucket's region in a message.
-const BUCKET_IS_IN: &str = "the bucket is in region ";
+use crate::advice::{BUCKET_IS_IN, leading_region};
 
 /// The codes of a status 400 that can be about the region.
 const CODES: [&str; 3] =
@@ -49,19 +48,6 @@ impl RegionErrors {
         };
         Some(format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"))
     }
-}
-
-/// The bucket's region in the text of an error from here.
-pub(crate) fn named_region(text: &str) -> Option<&str> {
-    leading_region(text.split_once(BUCKET_IS_IN)?.1)
-}
-
-/// The region at the start of a text, where it may be quoted.
-fn leading_region(text: &str) -> Option<&str> {
-    let quotes = ["'", "\"", "&#34;", "&#39;", "&quot;", "&apos;"];
-    let text = quotes.iter().find_map(|quote| text.strip_prefix(quote)).unwrap_or(text);
-    let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
-    text.split(is_end).next().filter(|region| !region.is_empty())
 }
 
 #[async_trait]

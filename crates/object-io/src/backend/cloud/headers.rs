@@ -12,17 +12,14 @@ use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use object_store::{ClientOptions, HeaderMap, HeaderValue};
+use object_store::{ClientOptions, HeaderValue};
 use parking_lot::Mutex;
 
+use super::requests::UploadHeaders;
 use crate::backend::classify::element;
 use crate::encryption::ENCRYPTION_HEADERS;
 
 const SESSION_TOKEN: &str = "x-amz-s3session-token";
-
-/// The extension of a request or response with its headers.
-#[derive(Clone, Debug)]
-pub(super) struct UploadHeaders(pub HeaderMap);
 
 /// The signature of a service's requests.
 #[derive(Debug)]

@@ -4,6 +4,7 @@
 //! checksums (`probe`), and falls back where a request is missing. The clients below it never retry.
 
 mod checksum;
+#[cfg(feature = "cloud")]
 mod headers;
 mod listing;
 mod probe;
@@ -29,6 +30,7 @@ use ottla_env::Random;
 use ottla_telemetry::Metrics;
 
 pub(super) use self::checksum::UploadChecksum;
+#[cfg(feature = "cloud")]
 pub(super) use self::headers::{RequestSigner, UploadConnector};
 pub use self::probe::UploadVerification;
 use self::requests::BucketRequests;

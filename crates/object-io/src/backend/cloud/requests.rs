@@ -8,10 +8,13 @@ use object_store::{HeaderMap, ObjectStore, ObjectStoreExt as _, PutMode, PutOpti
 use ottla_env::{Random, delay};
 use ottla_telemetry::Metrics;
 
-use super::headers::UploadHeaders;
 use crate::backend::classify::{WriteFailure, classify, classify_write};
 use crate::limits::{READ_ATTEMPTS_MAX, READ_PAUSE_FIRST, READ_PAUSE_MAX};
 use crate::{Payload, StoreError, StoreErrorKind};
+
+/// The extension of a request or response with its headers.
+#[derive(Clone, Debug)]
+pub(super) struct UploadHeaders(pub HeaderMap);
 
 /// The cause, in the metrics, of probes and of reads that verify a write.
 pub(super) const VERIFY: &str = "verify";

@@ -1,40 +1,33 @@
 //! A node: the start, the supervision and the stop of its parts.
 
+mod roles;
+
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ottla_broker::Broker;
+use ottla_broker::{Broker, InProcessDoor};
 use ottla_config::Role;
-use ottla_control_api::ControlPlane;
+use ottla_control_plane::archive::bucket_log::BucketLog;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
-use ottla_env::disk::{Disk, LocalDisk};
+use ottla_env::disk::LocalDisk;
 use ottla_env::{Random, StoppableTask, net};
 use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, ClusterId, HostPort};
-use ottla_object_io::Store;
-use ottla_registry::{Registry, install_validator};
-use ottla_service::{BrokerParts, SchemaValidator, Service};
-use ottla_storage::cache::Cache;
+use ottla_registry::Registry;
+use ottla_service::{SchemaValidator, Service};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
-use crate::bucket;
-use crate::controller::{
-    StartedController, StoreChecks, archive_options, bucket_options, start_controller,
-    until_files_unlocked,
-};
-use crate::environment::{NodeEnvironment, Wrapper};
-use crate::find_cluster::find_cluster;
-use crate::health::{OwnHealth, start_health, start_reporting};
+use crate::bucket_only::{BucketTurn, OwnedBucket};
+use crate::controller::until_files_unlocked;
+use crate::environment::NodeEnvironment;
 use crate::http_listeners::{HttpApiKind, HttpListeners};
 use crate::jobs::NodeJobs;
 use crate::limits::{DRAIN_MAX, DRAIN_RESERVE};
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
-use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
-use crate::offsets_retention::RetentionDeclaration;
 use crate::options::NodeOptions;
 use crate::security::NodeSecurity;
 use crate::start_context::StartContext;
@@ -47,6 +40,8 @@ pub struct Node {
     /// `None` without an address for it.
     admin: Option<Admin>,
     rpc: NodeRpc,
+    /// `None` unless the node has only a bucket.
+    bucket: Option<Box<OwnedBucket>>,
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
     health: Option<StoppableTask>,
@@ -73,6 +68,18 @@ impl Node {
         options: &NodeOptions,
         environment: NodeEnvironment,
     ) -> Result<Self, NodeStartError> {
+        Self::start_in_turn(options, environment, BucketTurn::Wanted).await
+    }
+
+    /// The same for a node with only a bucket, which may have [handed it over](Self::has_handed_over).
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_in_turn(
+        options: &NodeOptions,
+        environment: NodeEnvironment,
+        turn: BucketTurn,
+    ) -> Result<Self, NodeStartError> {
         let metrics = Metrics::new();
         let NodeEnvironment {
             wrap_disk,
@@ -91,11 +98,15 @@ impl Node {
         };
         let security = NodeSecurity::start(options, &context.clock, &metrics)
             .map_err(NodeStartError::Security)?;
-        let is_controller = options.cluster.roles.has(Role::Controller);
+        let has_disk =
+            options.cluster.roles.has(Role::Controller) && !options.controller.bucket_only;
         let disk =
-            is_controller.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));
+            has_disk.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));
         let (admin, rpc) = match (open_listeners(&context, &security, NodeRpc::start), &disk) {
             (Ok(listeners), _) => listeners,
+            (Err(_), None) if options.controller.bucket_only => {
+                open_listeners(&context, &security, start_rpc_anywhere)?
+            }
             (Err(error), None) => return Err(error),
             (Err(_), Some(disk)) => {
                 // Of two processes on one directory, the second reports the first, not its ports. A
@@ -108,6 +119,7 @@ impl Node {
             security: Box::new(security),
             admin,
             rpc,
+            bucket: None,
             controller: None,
             health: None,
             broker: None,
@@ -121,7 +133,7 @@ impl Node {
             random: context.random.clone(),
         };
         // Boxed, so that the futures of callers stay within the compiler's limit of nesting.
-        match Box::pin(node.start_roles(&context, disk, (wrap_store, wrap_control))).await {
+        match Box::pin(node.start_roles(&context, disk, turn, (wrap_store, wrap_control))).await {
             Ok(()) => {
                 node.set_phase(Phase::Ready);
                 Ok(node)
@@ -134,138 +146,6 @@ impl Node {
         }
     }
 
-    /// Starts the controller first, so that this node's other roles have one. They wait for it, and would do so for ever
-    /// if it failed meanwhile.
-    async fn start_roles(
-        &mut self,
-        context: &StartContext<'_>,
-        disk: Option<Arc<dyn Disk>>,
-        (wrap_store, wrap_control): (Wrapper<dyn Store>, Wrapper<dyn ControlPlane>),
-    ) -> Result<(), NodeStartError> {
-        self.http = HttpListeners::reserve(context.options)?;
-        let Some(disk) = disk else {
-            let listed = &context.options.cluster.controllers;
-            self.rpc.join(find_cluster(&self.rpc.peers, listed).await);
-            let store = context.open_store(wrap_store).await?;
-            return self.start_others(context, None, store, wrap_control).await;
-        };
-        let started =
-            Box::pin(start_controller(context, Arc::clone(&disk), &self.rpc, wrap_store)).await?;
-        let StartedController { controller, store, checks } = started;
-        let others =
-            self.start_others(context, Some((&controller, checks, disk)), store, wrap_control);
-        let started = tokio::select! {
-            biased;
-            reason = controller.failed() => Err(NodeStartError::Ended(NodeEnd::Controller(reason))),
-            started = others => started,
-        };
-        self.controller = Some(controller);
-        started
-    }
-
-    /// Starts what needs a control plane: the one in this process, or another one.
-    async fn start_others(
-        &mut self,
-        context: &StartContext<'_>,
-        mut controller: Option<(&Controller, StoreChecks, Arc<dyn Disk>)>,
-        store: Arc<dyn Store>,
-        wrap_control: Wrapper<dyn ControlPlane>,
-    ) -> Result<(), NodeStartError> {
-        let local = controller.as_ref().map(|(controller, ..)| controller.api());
-        let control = self.rpc.control_plane(local, &context.random);
-        let patient = context.patient(&store);
-        if let Some((controller, checks, _)) = &mut controller {
-            checks
-                .stale_copy
-                .accept_loss(controller, &*control, &*patient, &context.random)
-                .await?;
-            controller.own_bucket(bucket_options(context, &store));
-            // It may lead already. The others must not wait for this node's object store then.
-            self.rpc
-                .services
-                .offer_control(context.options.security.control_service(controller.api()));
-        }
-        let (url, cluster) = (&context.options.store_url, self.cluster_id());
-        let local = controller.as_ref().map(|(controller, ..)| *controller);
-        bucket::claim((&*patient, url), (&*control, local), cluster, &context.random).await?;
-        let fence = controller.as_mut().and_then(|(_, checks, _)| checks.fence.take());
-        let bucket::StoreProperties { fence, notices } =
-            Box::pin(bucket::report(context, &*store, fence)).await;
-        let warnings = self.security.warnings.clone().with(notices);
-        let own = OwnHealth::new(context, &self.rpc, store.clone(), warnings);
-        local.inspect(|controller| own.observer.follow(controller.leadership()));
-        let parts =
-            controller.as_ref().map(|(controller, _, disk)| (controller.api(), Arc::clone(disk)));
-        self.health =
-            Some(start_health(context, &self.rpc, own.clone(), control.clone(), parts, fence));
-        if let Some(admin) = &self.admin {
-            admin.set_reporter(
-                self.rpc.reporter(Arc::clone(&control), own.clone()),
-                own.observer.clone(),
-            );
-        }
-        if let Some((controller, checks, _)) = controller {
-            checks.stale_copy.write_height(controller, &*patient, &context.random).await?;
-            if let Some(archive) = archive_options(context, &store) {
-                controller.archive_to(archive);
-            }
-        }
-        claim_node_id(context, &self.rpc, &*control).await?;
-        let control = wrap_control(control);
-        self.security.follow(Arc::clone(&control), context.random.clone());
-        self.start_broker(context, &store, Arc::clone(&control)).await?;
-        if let Some(broker) = &self.broker {
-            own.set_service(broker.weak_service());
-            self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
-            let registry = self.registry.insert(Arc::new(Registry::new(broker.service().clone())));
-            self.admin.iter().for_each(|admin| admin.set_registry(Arc::downgrade(registry)));
-            self.schema_validator = Some(install_validator(registry));
-            self.http.start(registry, &self.security)?;
-        }
-        self.reporting = start_reporting(context, &self.rpc, &own);
-        if context.options.cluster.roles.has(Role::Compactor) {
-            let jobs = NodeJobs::start(context, &self.rpc, self.broker.as_ref(), store, control);
-            self.jobs = Some(jobs.await?);
-        }
-        Ok(())
-    }
-
-    async fn start_broker(
-        &mut self,
-        context: &StartContext<'_>,
-        store: &Arc<dyn Store>,
-        control: Arc<dyn ControlPlane>,
-    ) -> Result<(), NodeStartError> {
-        let options = context.options;
-        if !options.cluster.roles.has(Role::Broker) {
-            return Ok(());
-        }
-        let parts = BrokerParts {
-            control: Arc::clone(&control),
-            cluster: self.cluster_id(),
-            write: options.write.for_store(&**store),
-            cache: Cache::new(options.cache_bytes, &self.metrics),
-            zone: Some(self.rpc.zone_member(options.broker.az.clone())),
-            store: Arc::clone(store),
-            clock: context.clock.clone(),
-            random: context.random.clone(),
-            metrics: Arc::clone(&self.metrics),
-            security: self.security.broker.clone(),
-        };
-        let mut broker = options.broker.clone();
-        broker.node_id = self.node_id();
-        broker.internal = self.rpc.address.clone();
-        broker.admin = self.admin_address();
-        broker.registry = self.http.address(HttpApiKind::Registry);
-        broker.edge.connections_max = self.http.kafka_connections_max(broker.edge.connections_max);
-        let author = self.broker.insert(Broker::start(broker, parts).await?).author();
-        let retention = options.broker.groups.offsets_retention;
-        let declaration =
-            RetentionDeclaration { control, author, retention, random: context.random.clone() };
-        self.declaration = Some(declaration.start().await?);
-        Ok(())
-    }
-
     /// The address for Kafka clients; `None` without the role of a broker, or without a listener.
     pub fn kafka_address(&self) -> Option<SocketAddr> {
         self.broker.as_ref()?.local_addresses().first().copied()
@@ -274,6 +154,22 @@ impl Node {
     /// The operations of the broker, for code in this process; `None` without that role.
     pub fn service(&self) -> Option<&Service> {
         self.broker.as_ref().map(|broker| broker.service())
+    }
+
+    /// Opens connections to the broker from this process; `None` without that role.
+    pub fn door(&self) -> Option<&InProcessDoor> {
+        self.broker.as_ref().map(Broker::door)
+    }
+
+    /// The log of a node with only a bucket.
+    pub fn bucket_log(&self) -> Option<&BucketLog> {
+        self.bucket.as_ref().map(|bucket| &bucket.log)
+    }
+
+    /// Whether such a node has ended because another process has the bucket, or may have. It has nothing left to stop,
+    /// and a new start continues without a loss.
+    pub fn has_handed_over(&self) -> bool {
+        self.bucket_log().and_then(BucketLog::end).is_some_and(|end| end.is_hand_over())
     }
 
     /// The schema registry, for code in this process; `None` without the role of a broker.
@@ -328,6 +224,9 @@ impl Node {
     pub async fn ended(&self) -> NodeEnd {
         tokio::select! {
             biased;
+            reason = if_some(self.bucket.as_deref().map(OwnedBucket::failed)) => {
+                NodeEnd::Controller(reason)
+            }
             end = if_some(self.broker.as_ref().map(Broker::ended)) => NodeEnd::Broker(end),
             end = if_some(self.jobs.as_ref().map(NodeJobs::ended)) => end,
             reason = if_some(self.controller.as_ref().map(Controller::failed)) => {
@@ -357,7 +256,13 @@ impl Node {
     }
 
     /// A node that has not started has acknowledged nothing, and has no deadline for its archive.
-    async fn stop_parts(self, archive_deadline: Option<Instant>) -> Result<(), IncompleteArchive> {
+    async fn stop_parts(
+        mut self,
+        archive_deadline: Option<Instant>,
+    ) -> Result<(), IncompleteArchive> {
+        if let Some(upkeep) = self.bucket.as_mut().and_then(|bucket| bucket.upkeep.take()) {
+            upkeep.finish().await;
+        }
         self.set_phase(Phase::Draining);
         self.http.stop().await;
         drop(self.registry);
@@ -384,6 +289,9 @@ impl Node {
             }
             (Some(controller), None) => controller.stop().await,
             (None, _) => {}
+        }
+        if let Some(bucket) = self.bucket {
+            bucket.release().await;
         }
         self.rpc.stop().await;
         if let Some(admin) = self.admin {
