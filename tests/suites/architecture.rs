@@ -88,6 +88,8 @@ const MAY_USE: &[(&str, &str)] = &[
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
          node monitor archive service client sasl authorizer test-kit tls schemas",
     ),
+    ("library", "model env config wire object-io archive storage service broker client node"),
+    ("c", "library"),
     ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
     ("fuzz", "model env format format-1 wire tls sasl client-files control-api schemas"),
@@ -111,6 +113,7 @@ const OWNERS: &[(&str, &[&str])] = &[
         &[
             "ottla",
             "ottla-client",
+            "ottla-library",
             "ottla-node",
             "ottla-service",
             "ottla-operations",
@@ -343,6 +346,8 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
         "control-plane/src/checkpoint/tree.rs",
         // Ends with the operation it belongs to.
         "crates/object-io/src/backend/file/gate.rs",
+        // Its end closes the instance, and a close joins it.
+        "crates/library/src/instance.rs",
         // Before there is a node, and after.
         "crates/ottla/src/output.rs",
         // Reads standard input, which may never end, until the command ends.

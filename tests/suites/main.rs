@@ -21,6 +21,7 @@ mod history;
 mod identity;
 mod kill;
 mod late_requests;
+mod library;
 mod metrics;
 mod objects;
 mod operate;

@@ -1,4 +1,7 @@
-//! The stable library interface: a node, backup and restore.
+//! The stable library interface: topics for a program, a node, backup and restore.
+//!
+//! [`open`] runs Ottla in this process, and [`connect`] gives the same interface to a cluster. [`blocking`] has both
+//! without `async`. `docs/library.md` is the manual.
 //!
 //! [`Node::start`] starts the parts of a node in order, and [`Node::stop`] stops them. A
 //! [`NodeEnvironment`] injects failures for tests.
@@ -7,13 +10,19 @@
 //! This crate presents it with `anyhow` errors. Its names and signatures stay the same between
 //! releases; `tests/released_api.rs` holds them. The other crates of the workspace are internal.
 //!
-//! The default feature `cli` builds the binary. A program that needs only the library turns it off.
+//! The default feature `cli` builds the binary. A program that needs only the library turns it off,
+//! and adds `cloud` for buckets and `rest` for the REST API.
 
 mod facade;
 
 pub use facade::{
     Node, NodeOptions, OldCluster, RestoredDirectory, StaleCopyCheck, WriteSettings, back_up,
     object_store, restore, restore_without_missing,
+};
+pub use ottla_library::{
+    Bytes, Codec, Consumer, Error, ErrorKind, Fault, Header, Options, Ottla, PartitionRange,
+    Position, Producer, ProducerOptions, ReadOptions, Reader, Record, ShareConsumer, Start,
+    StoredRecord, Topic, Verdict, blocking, connect, open,
 };
 pub use ottla_model::admin_port::COMMAND_HEADER;
 pub use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};

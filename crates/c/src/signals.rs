@@ -1,0 +1,48 @@
+//! The library installs no signal handler. A thread blocks signals while it runs the library's code instead.
+//!
+//! Threads that start meanwhile inherit the mask, so the host's signals reach only its own threads. A write to a closed socket
+//! raises SIGPIPE, which would end a C program.
+
+use std::mem::MaybeUninit;
+use std::ptr::null_mut;
+
+/// The signals of a fault, which must not be blocked.
+const SYNCHRONOUS: [libc::c_int; 6] =
+    [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGTRAP, libc::SIGSYS];
+
+/// Restores the thread's mask when it is dropped.
+pub struct BlockedSignals(libc::sigset_t);
+
+impl BlockedSignals {
+    pub fn new() -> Self {
+        let mut blocked = MaybeUninit::zeroed();
+        let mut before = MaybeUninit::zeroed();
+        // SAFETY: both sets are valid for writes, and zeroes are a valid set.
+        unsafe {
+            libc::sigfillset(blocked.as_mut_ptr());
+            for signal in SYNCHRONOUS {
+                libc::sigdelset(blocked.as_mut_ptr(), signal);
+            }
+            libc::pthread_sigmask(libc::SIG_BLOCK, blocked.as_ptr(), before.as_mut_ptr());
+            Self(before.assume_init())
+        }
+    }
+}
+
+impl Drop for BlockedSignals {
+    fn drop(&mut self) {
+        let mut pending = MaybeUninit::zeroed();
+        let mut pipe = MaybeUninit::zeroed();
+        // SAFETY: all sets are valid. `sigwait` returns at once, because its signal is pending.
+        unsafe {
+            libc::sigpending(pending.as_mut_ptr());
+            let is_raised = libc::sigismember(pending.as_ptr(), libc::SIGPIPE) == 1;
+            if is_raised && libc::sigismember(&self.0, libc::SIGPIPE) == 0 {
+                libc::sigemptyset(pipe.as_mut_ptr());
+                libc::sigaddset(pipe.as_mut_ptr(), libc::SIGPIPE);
+                libc::sigwait(pipe.as_ptr(), &mut 0);
+            }
+            libc::pthread_sigmask(libc::SIG_SETMASK, &self.0, null_mut());
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Topics for a program. The crate `ottla` presents these items, and `ottla-c` presents them to other languages.
+//!
+//! There is one client. It speaks Kafka's protocol: through pipes to a node in the same process, or over the network to a
+//! cluster ([decision](../../../docs/adr/2027-01-01-the-library-is-a-kafka-client.md)). A read-only instance has no node.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | [`blocking`] | the same interface without `async` |
+//! | `handle`, `topics`, `faults` | [`Ottla`] and its operations |
+//! | `producer`, `reader`, `consumer`, `share_consumer` | the handles that write and read |
+//! | `member`, `cursor`, `source` | heartbeats; positions; the two origins of records |
+//! | `link` | a connection, and the repetition of requests |
+//! | `instance`, `embedded` | the threads of an instance; its node |
+//! | `options`, `record`, `error` | values |
+#![deny(missing_docs)]
+
+pub mod blocking;
+mod consumer;
+mod cursor;
+mod embedded;
+mod error;
+mod faults;
+mod handle;
+mod instance;
+mod limits;
+mod link;
+mod member;
+mod options;
+mod producer;
+mod reader;
+mod record;
+mod share_consumer;
+mod source;
+mod topics;
+
+pub use bytes::Bytes;
+pub use consumer::Consumer;
+pub use error::{Error, ErrorKind, Result};
+pub use faults::Fault;
+pub use handle::{Ottla, connect, open};
+pub use options::{Codec, Options, ProducerOptions, ReadOptions, Start};
+pub use producer::Producer;
+pub use reader::Reader;
+pub use record::{Header, Position, Record, StoredRecord};
+pub use share_consumer::{ShareConsumer, Verdict};
+pub use topics::{PartitionRange, Topic};

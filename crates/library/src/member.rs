@@ -1,0 +1,273 @@
+//! The membership in a consumer group (KIP-848) or a share group (KIP-932).
+//!
+//! A task sends the heartbeats, so a program may work for minutes between two polls. It learns the partitions that the group
+//! *wants* the member to have. The member *owns* others until its next poll, and their next owner waits for that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest};
+use kafka_protocol::protocol::StrBytes;
+use ottla_client::groups::group_id;
+use ottla_client::kafka::{text, topic_name};
+use ottla_env::{Random, delay};
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+use uuid::Uuid;
+
+use crate::error::{Error, ErrorKind, Result, check};
+use crate::instance::Instance;
+use crate::limits::{LEAVE_MAX, PAUSE_MAX, PAUSE_MIN, REBALANCE_TIMEOUT_MS};
+use crate::link::{Link, LinkTarget, Retries, by_topic};
+use crate::record::PartitionKey;
+use crate::source::{KnownTopic, RecordSource};
+
+const HEARTBEAT_VERSION: i16 = 1;
+
+/// The epochs with which a member joins and leaves.
+const JOINS: i32 = 0;
+const LEAVES: i32 = -1;
+
+/// The partitions of an assignment, by the id of their topic.
+type WireAssignment = Vec<(Uuid, Vec<i32>)>;
+
+/// The kind of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MemberKind {
+    Consumer,
+    Share,
+}
+
+/// The values that a member shares with its task.
+#[derive(Debug, Default)]
+pub(crate) struct MemberStanding {
+    pub epoch: i32,
+    /// The times that it was fenced.
+    pub losses: u64,
+    wanted: BTreeSet<PartitionKey>,
+    pub owned: BTreeSet<PartitionKey>,
+    /// The error of the last heartbeat.
+    failure: Option<Error>,
+}
+
+/// See the module. Dropping it leaves the group.
+pub(crate) struct GroupMember {
+    pub group: Arc<str>,
+    pub id: StrBytes,
+    pub standing: watch::Sender<MemberStanding>,
+    hurry: Arc<Notify>,
+    /// Dropped to leave.
+    stays: Option<oneshot::Sender<()>>,
+    /// Closed when it has left.
+    left: oneshot::Receiver<()>,
+}
+
+impl GroupMember {
+    /// Joins a group, from within an operation.
+    pub async fn join(
+        instance: &Arc<Instance>,
+        kind: MemberKind,
+        group: &str,
+        topics: &[&str],
+    ) -> Result<Self> {
+        if topics.is_empty() || group.is_empty() {
+            return Err(Error::invalid("a consumer needs the name of a group, and a topic"));
+        }
+        let id = text(&Uuid::from_u128(Random::system().u128()).to_string());
+        let link = Link::new(instance, LinkTarget::Coordinator(group.into()));
+        let mut task = Heartbeats {
+            kind,
+            group: group.into(),
+            id: id.clone(),
+            topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
+            known: BTreeMap::new(),
+            assigned: Vec::new(),
+            source: RecordSource { link, isolation: Default::default() },
+            standing: watch::Sender::default(),
+            hurry: Arc::default(),
+        };
+        let mut retries = Retries::new(instance.timeout);
+        while let Err(error) = retries.bound(task.beat()).await {
+            retries.pause(error).await?;
+        }
+        let (stays, is_dropped) = oneshot::channel();
+        let (at_end, left) = oneshot::channel::<()>();
+        let standing = task.standing.clone();
+        let hurry = Arc::clone(&task.hurry);
+        instance.spawn(async move {
+            Box::pin(task.run(is_dropped)).await;
+            drop(at_end);
+        });
+        Ok(Self { group: group.into(), id, standing, hurry, stays: Some(stays), left })
+    }
+
+    /// Takes the partitions that the group wants it to have, and gives up the others. Returns them with its losses.
+    pub fn take_assignment(&self) -> Result<(BTreeSet<PartitionKey>, u64)> {
+        let has_changed = self.standing.send_if_modified(|standing| {
+            let has_changed = standing.owned != standing.wanted;
+            standing.owned.clone_from(&standing.wanted);
+            has_changed
+        });
+        if has_changed {
+            self.hurry.notify_one();
+        }
+        let standing = self.standing.borrow();
+        let lasting = standing
+            .failure
+            .clone()
+            .filter(|error| !error.is_transient() || standing.owned.is_empty());
+        lasting.map_or_else(|| Ok((standing.owned.clone(), standing.losses)), Err)
+    }
+
+    /// Waits until the group wants it to have other partitions, at most until the deadline.
+    pub async fn until_reassigned(&self, deadline: Instant) {
+        let mut standing = self.standing.subscribe();
+        let changed = standing.wait_for(|one| one.owned != one.wanted || one.failure.is_some());
+        drop(timeout_at(deadline, changed).await);
+    }
+
+    /// Leaves the group, so that its partitions are free at once.
+    pub async fn leave(&mut self) {
+        if self.stays.take().is_some() {
+            drop((&mut self.left).await);
+        }
+    }
+}
+
+struct Heartbeats {
+    kind: MemberKind,
+    group: Arc<str>,
+    id: StrBytes,
+    topics: Vec<String>,
+    known: BTreeMap<Uuid, KnownTopic>,
+    /// The last assignment that the coordinator has sent.
+    assigned: WireAssignment,
+    source: RecordSource,
+    standing: watch::Sender<MemberStanding>,
+    hurry: Arc<Notify>,
+}
+
+impl Heartbeats {
+    async fn run(mut self, is_dropped: oneshot::Receiver<()>) {
+        let instance = Arc::clone(&self.source.link.instance);
+        tokio::select! {
+            biased;
+            _ = is_dropped => {}
+            () = instance.until_closing() => {}
+            () = self.keep_beating() => {}
+        }
+        // Otherwise its session ends.
+        drop(timeout(LEAVE_MAX, self.send(LEAVES)).await);
+    }
+
+    async fn keep_beating(&mut self) {
+        // A member without partitions usually gets some within moments.
+        let mut pause = PAUSE_MIN;
+        loop {
+            drop(timeout(pause, self.hurry.notified()).await);
+            let beat = self.beat().await;
+            let is_waiting = self.standing.borrow().wanted.is_empty();
+            pause = match &beat {
+                Ok(interval) if !is_waiting => *interval,
+                _ => PAUSE_MAX.min(pause * 2),
+            };
+            self.standing.send_modify(|standing| standing.failure = beat.err());
+        }
+    }
+
+    /// Sends a heartbeat, and returns the time until the next. A member that is fenced loses all, and joins again.
+    async fn beat(&mut self) -> Result<Duration> {
+        loop {
+            let epoch = self.standing.borrow().epoch;
+            let is_lost = |error: &Error| {
+                epoch != JOINS
+                    && (error.kind() == ErrorKind::Fenced || error.is(Kafka::GroupIdNotFound))
+            };
+            match self.send(epoch).await {
+                Ok(interval) => return self.name_partitions().await.map(|()| interval),
+                Err(error) if is_lost(&error) => self.assigned.clear(),
+                Err(error) => {
+                    self.source.link.disconnect();
+                    return Err(error);
+                }
+            }
+            self.standing.send_modify(|standing| {
+                *standing =
+                    MemberStanding { losses: standing.losses + 1, ..MemberStanding::default() };
+            });
+            delay(PAUSE_MIN).await;
+        }
+    }
+
+    async fn send(&mut self, epoch: i32) -> Result<Duration> {
+        let topics = Some(self.topics.iter().map(|topic| topic_name(topic)).collect());
+        let subject = format!("group {}", self.group);
+        let link = &mut self.source.link;
+        let (epoch, interval_ms, assigned): (_, _, Option<WireAssignment>) = match self.kind {
+            MemberKind::Consumer => {
+                let owned = by_topic(
+                    self.standing.borrow().owned.iter().map(|key| (key, key.index)),
+                    |key, all| {
+                        TopicPartitions::default().with_topic_id(key.topic_id).with_partitions(all)
+                    },
+                );
+                let request = ConsumerGroupHeartbeatRequest::default()
+                    .with_group_id(group_id(&self.group))
+                    .with_member_id(self.id.clone())
+                    .with_member_epoch(epoch)
+                    .with_rebalance_timeout_ms(REBALANCE_TIMEOUT_MS)
+                    .with_subscribed_topic_names(topics)
+                    .with_topic_partitions(Some(owned));
+                let response = link.call(HEARTBEAT_VERSION, &request).await?;
+                check(subject, response.error_code, response.error_message.as_ref())?;
+                let topics = response.assignment.map(|all| all.topic_partitions.into_iter());
+                let assigned =
+                    topics.map(|all| all.map(|one| (one.topic_id, one.partitions)).collect());
+                (response.member_epoch, response.heartbeat_interval_ms, assigned)
+            }
+            MemberKind::Share => {
+                let request = ShareGroupHeartbeatRequest::default()
+                    .with_group_id(group_id(&self.group))
+                    .with_member_id(self.id.clone())
+                    .with_member_epoch(epoch)
+                    .with_subscribed_topic_names(topics);
+                let response = link.call(HEARTBEAT_VERSION, &request).await?;
+                check(subject, response.error_code, response.error_message.as_ref())?;
+                let topics = response.assignment.map(|all| all.topic_partitions.into_iter());
+                let assigned =
+                    topics.map(|all| all.map(|one| (one.topic_id, one.partitions)).collect());
+                (response.member_epoch, response.heartbeat_interval_ms, assigned)
+            }
+        };
+        if let Some(assigned) = assigned {
+            self.assigned = assigned;
+        }
+        self.standing.send_modify(|standing| standing.epoch = epoch);
+        Ok(Duration::from_millis(interval_ms.unsigned_abs().into()).max(PAUSE_MIN))
+    }
+
+    /// Shows the assignment to the member. A topic without a name is deleted, or was created a moment ago.
+    async fn name_partitions(&mut self) -> Result<()> {
+        if self.assigned.iter().any(|(id, _)| !self.known.contains_key(id)) {
+            self.known.clear();
+            for name in &self.topics {
+                match self.source.topic(name).await {
+                    Ok(topic) => drop(self.known.insert(topic.id, topic)),
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        let mut wanted = BTreeSet::new();
+        for (id, partitions) in &self.assigned {
+            if let Some(topic) = self.known.get(id) {
+                wanted.extend(partitions.iter().map(|index| topic.key(*index)));
+            }
+        }
+        self.standing.send_modify(|standing| standing.wanted = wanted);
+        Ok(())
+    }
+}

@@ -1,0 +1,145 @@
+//! The records of one send, on their way into batches.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use ottla_model::{BatchProducer, TimestampMs};
+use ottla_service::records::Partitioner;
+use ottla_wire::batch::Compression;
+use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::limits::{BATCH_BYTES, RECORD_BYTES_MAX, REQUEST_BYTES};
+use crate::options::Codec;
+use crate::record::{PartitionKey, Position, Record};
+use crate::source::KnownTopic;
+
+/// A level that costs little time, for gzip and zstd.
+const COMPRESSION_LEVEL: i32 = 3;
+
+/// The first records that a partition waits for.
+pub(super) struct OutgoingBatch {
+    pub partition: PartitionKey,
+    pub count: usize,
+    pub bytes: Bytes,
+}
+
+/// See the module.
+pub(super) struct PendingRecords {
+    topic: KnownTopic,
+    records: Vec<Record>,
+    /// The places of the records that are not stored, by partition. No list is empty.
+    waiting: BTreeMap<i32, VecDeque<usize>>,
+    /// The position of each record, once it is stored.
+    pub positions: Vec<Option<Position>>,
+    /// It shrinks until the topic accepts the batches.
+    batch_bytes_max: usize,
+    now: TimestampMs,
+}
+
+impl PendingRecords {
+    /// `turn` chooses the partition of the records without a key.
+    pub fn new(
+        topic: KnownTopic,
+        records: Vec<Record>,
+        turn: u32,
+        now: TimestampMs,
+    ) -> Result<Self> {
+        let mut waiting: BTreeMap<i32, VecDeque<usize>> = BTreeMap::new();
+        for (place, record) in records.iter().enumerate() {
+            if record.timestamp.is_some_and(|time| time < 0) {
+                return Err(Error::invalid(format!("record {place} has a negative timestamp")));
+            }
+            let partition = match record.partition {
+                Some(index) => topic.checked_key(index)?.index,
+                None => Partitioner::Java.partition(record.key.as_deref(), topic.partitions, turn),
+            };
+            waiting.entry(partition).or_default().push_back(place);
+        }
+        let positions = vec![None; records.len()];
+        Ok(Self { topic, records, waiting, positions, batch_bytes_max: BATCH_BYTES, now })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// The next batch of each partition, as far as they fit into a request.
+    pub fn next_batches(
+        &self,
+        producer_of: impl Fn(&PartitionKey) -> BatchProducer,
+        is_transactional: bool,
+        codec: Codec,
+    ) -> Result<Vec<OutgoingBatch>> {
+        let mut batches = Vec::new();
+        let mut request_bytes = 0;
+        for (index, places) in &self.waiting {
+            let partition = self.topic.key(*index);
+            let base_time = self.time_of(places[0]);
+            let producer = producer_of(&partition);
+            let mut stamp =
+                BatchStamp { producer, is_transactional, base_time, max_time: base_time };
+            let mut builder = BatchBuilder::default();
+            let mut count = 0;
+            for place in places {
+                let time = self.time_of(*place);
+                let deltas = RecordDeltas { offset: count as i64, time_ms: time.0 - base_time.0 };
+                // The broker refuses a record that is too large, and that one alone.
+                let bytes_max = if count == 0 { usize::MAX } else { self.batch_bytes_max };
+                if !builder.push_at(&self.records[*place].content(), deltas, bytes_max) {
+                    break;
+                }
+                stamp.max_time = stamp.max_time.max(time);
+                count += 1;
+            }
+            let bytes = compress(builder, codec)?.finish_stamped(stamp);
+            if bytes.len() > RECORD_BYTES_MAX {
+                let place = places[0];
+                return Err(Error::invalid(format!(
+                    "record {place} has more than {RECORD_BYTES_MAX} bytes"
+                )));
+            }
+            request_bytes += bytes.len();
+            batches.push(OutgoingBatch { partition, count, bytes });
+            if request_bytes >= REQUEST_BYTES {
+                break;
+            }
+        }
+        Ok(batches)
+    }
+
+    pub fn note_stored(&mut self, batch: &OutgoingBatch, base_offset: i64) {
+        let partition = batch.partition.index;
+        let places = self.waiting.get_mut(&partition).expect("the batch has its first records");
+        for (offset, place) in (base_offset..).zip(places.drain(..batch.count)) {
+            self.positions[place] =
+                Some(Position { topic: self.topic.name.clone(), partition, offset });
+        }
+        if places.is_empty() {
+            self.waiting.remove(&partition);
+        }
+    }
+
+    /// Makes later batches shorter than one that the topic has refused.
+    pub fn shrink(&mut self, batch: &OutgoingBatch) {
+        self.batch_bytes_max = self.batch_bytes_max.min(batch.bytes.len()) / 2;
+    }
+
+    fn time_of(&self, place: usize) -> TimestampMs {
+        self.records[place].timestamp.map_or(self.now, TimestampMs)
+    }
+}
+
+fn compress(plain: BatchBuilder, codec: Codec) -> Result<BatchBuilder> {
+    let compression = match codec {
+        Codec::None => return Ok(plain),
+        Codec::Gzip => Compression::Gzip,
+        Codec::Snappy => Compression::Snappy,
+        Codec::Lz4 => Compression::Lz4,
+        Codec::Zstd => Compression::Zstd,
+    };
+    let packed = plain.clone().compressed(compression, COMPRESSION_LEVEL);
+    let packed = packed.map_err(|error| Error::of(ErrorKind::Other, &error))?;
+    // Random bytes grow, and might no longer fit.
+    Ok(if packed.bytes() < plain.bytes() { packed } else { plain })
+}

@@ -1,0 +1,254 @@
+//! An idempotent producer, with transactions if it has a transactional id.
+//!
+//! A send repeats each batch under the same sequence until it has an outcome. After one without, or a cancelled send, the
+//! sequences are in doubt: a plain producer continues under a new id, and a transaction can only be aborted.
+
+mod batches;
+mod transactions;
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, TransactionalId,
+};
+use ottla_client::kafka::{text, topic_name};
+use ottla_env::{Clock, Random};
+use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence};
+use tokio::time::Instant;
+
+use self::batches::{OutgoingBatch, PendingRecords};
+use crate::error::{Error, ErrorKind, Result, check, incomplete};
+use crate::handle::Ottla;
+use crate::limits::{PARTITIONS_INTERVAL, REQUEST_TIMEOUT_MS};
+use crate::link::{Link, LinkTarget, Retries};
+use crate::options::ProducerOptions;
+use crate::record::{PartitionKey, Position, Record};
+use crate::source::{KnownTopic, RecordSource};
+
+/// The first version that adds its partitions to the transaction (KIP-890).
+const PRODUCE_VERSION: i16 = 12;
+const INIT_PRODUCER_ID_VERSION: i16 = 4;
+
+/// Writes records. Each is stored once, and those of a partition in their order.
+pub struct Producer {
+    source: RecordSource,
+    options: ProducerOptions,
+    identity: ProducerIdAndEpoch,
+    /// The topics that it has written to, with the time of their look-up.
+    topics: BTreeMap<String, (KnownTopic, Instant)>,
+    /// The next sequence of each partition under the present epoch.
+    sequences: BTreeMap<PartitionKey, i32>,
+    /// Whether the sequences are in doubt, or the transaction lacks something.
+    is_spoiled: bool,
+    is_in_transaction: bool,
+    /// Chooses the partition of records without a key.
+    sends: u32,
+    ottla: Ottla,
+}
+
+impl Ottla {
+    /// A producer without transactions.
+    ///
+    /// # Errors
+    /// Without the right to write, or when the instance is read-only.
+    pub async fn producer(&self) -> Result<Producer> {
+        self.producer_with(ProducerOptions::default()).await
+    }
+
+    /// A producer with options.
+    ///
+    /// # Errors
+    /// As [`Self::producer`].
+    pub async fn producer_with(&self, options: ProducerOptions) -> Result<Producer> {
+        let link = Link::new(self.instance(), LinkTarget::Any);
+        let mut producer = Producer {
+            source: RecordSource { link, isolation: Default::default() },
+            options,
+            identity: ProducerIdAndEpoch { id: ProducerId(-1), epoch: ProducerEpoch(-1) },
+            topics: BTreeMap::new(),
+            sequences: BTreeMap::new(),
+            is_spoiled: false,
+            is_in_transaction: false,
+            sends: Random::system().u64() as u32,
+            ottla: self.clone(),
+        };
+        self.instance().run(producer.renew_identity()).await?;
+        Ok(producer)
+    }
+}
+
+impl Producer {
+    /// Stores records, and returns their positions once they are durable. A missing topic is created, unless the node's
+    /// settings forbid that.
+    ///
+    /// # Errors
+    /// The first failure. [`Error::stored`] has the records that are stored all the same.
+    pub async fn send(
+        &mut self,
+        topic: &str,
+        records: impl IntoIterator<Item = Record>,
+    ) -> Result<Vec<Position>> {
+        let records: Vec<Record> = records.into_iter().collect();
+        let ottla = self.ottla.clone();
+        ottla.instance().run(self.store(topic, records)).await
+    }
+
+    async fn store(&mut self, name: &str, records: Vec<Record>) -> Result<Vec<Position>> {
+        self.check_transaction()?;
+        if self.is_spoiled {
+            self.renew_identity().await?;
+        }
+        let topic = self.find_topic(name, &records).await?;
+        self.sends = self.sends.wrapping_add(1);
+        let mut pending = PendingRecords::new(topic, records, self.sends, Clock::system().now())?;
+        self.is_in_transaction |= self.options.transactional_id.is_some() && !pending.is_empty();
+        // Until the end, in case this is cancelled.
+        self.is_spoiled = true;
+        while !pending.is_empty() {
+            if let Err(error) = self.send_round(&mut pending).await {
+                self.topics.remove(name);
+                return Err(error.with_stored(pending.positions));
+            }
+        }
+        self.is_spoiled = false;
+        Ok(pending.positions.into_iter().flatten().collect())
+    }
+
+    /// The partitions of a topic, which are looked up again now and then.
+    async fn find_topic(&mut self, name: &str, records: &[Record]) -> Result<KnownTopic> {
+        let highest = records.iter().filter_map(|record| record.partition).max().unwrap_or(0);
+        self.topics.retain(|_, (_, found)| found.elapsed() < PARTITIONS_INTERVAL);
+        if let Some((topic, _)) =
+            self.topics.get(name).filter(|(topic, _)| highest < topic.partitions)
+        {
+            return Ok(topic.clone());
+        }
+        let topic = self.source.topics(Some(name), true).await?.pop().ok_or_else(incomplete)?;
+        if let LinkTarget::Any = self.source.link.target {
+            self.source.link.target = LinkTarget::Leader(topic.name.clone());
+            self.source.link.disconnect();
+        }
+        self.topics.insert(name.to_owned(), (topic.clone(), Instant::now()));
+        Ok(topic)
+    }
+
+    /// Sends the next batch of each partition, until each has an outcome.
+    async fn send_round(&mut self, pending: &mut PendingRecords) -> Result<()> {
+        let ProducerIdAndEpoch { id, epoch } = self.identity;
+        let stamp_of = |key: &PartitionKey| {
+            let base_sequence = Sequence(self.sequences.get(key).copied().unwrap_or(0));
+            BatchProducer { id, epoch, base_sequence }
+        };
+        let mut batches =
+            pending.next_batches(stamp_of, self.is_in_transaction, self.options.codec)?;
+        let mut retries = Retries::new(self.ottla.instance().timeout);
+        loop {
+            let error = match retries.bound(self.produce(&batches)).await {
+                Ok(outcomes) => self.settle(pending, &mut batches, outcomes),
+                Err(error) => Some(error),
+            };
+            let Some(error) = error else { return Ok(()) };
+            self.source.link.disconnect();
+            retries.pause(error).await.map_err(|error| match error.is_transient() {
+                true => error.with_advice("the records in flight may or may not be stored"),
+                false => error,
+            })?;
+        }
+    }
+
+    /// Removes the batches that need no repetition. Returns the gravest error.
+    fn settle(
+        &mut self,
+        pending: &mut PendingRecords,
+        batches: &mut Vec<OutgoingBatch>,
+        outcomes: Vec<Result<i64>>,
+    ) -> Option<Error> {
+        let mut gravest: Option<Error> = None;
+        for (batch, outcome) in std::mem::take(batches).into_iter().zip(outcomes) {
+            match outcome {
+                Ok(base_offset) => {
+                    let next = self.sequences.entry(batch.partition.clone()).or_default();
+                    // Sequences wrap to 0.
+                    *next = next.wrapping_add(batch.count as i32) & i32::MAX;
+                    pending.note_stored(&batch, base_offset);
+                }
+                Err(error) if error.is(Kafka::MessageTooLarge) && batch.count > 1 => {
+                    pending.shrink(&batch)
+                }
+                Err(error) => {
+                    batches.push(batch);
+                    gravest = gravest.filter(|gravest| !gravest.is_transient()).or(Some(error));
+                }
+            }
+        }
+        gravest
+    }
+
+    async fn produce(&mut self, batches: &[OutgoingBatch]) -> Result<Vec<Result<i64>>> {
+        let partitions = batches.iter().map(|batch| {
+            PartitionProduceData::default()
+                .with_index(batch.partition.index)
+                .with_records(Some(batch.bytes.clone()))
+        });
+        let topic = TopicProduceData::default()
+            .with_name(topic_name(&batches[0].partition.topic))
+            .with_partition_data(partitions.collect());
+        let request = ProduceRequest::default()
+            .with_transactional_id(self.transactional_id())
+            .with_acks(-1)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
+            .with_topic_data(vec![topic]);
+        let response = self.source.link.call(PRODUCE_VERSION, &request).await?;
+        let answers = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+        let answers: BTreeMap<i32, _> = answers.map(|answer| (answer.index, answer)).collect();
+        let outcome_of = |batch: &OutgoingBatch| {
+            let answer = answers.get(&batch.partition.index).ok_or_else(incomplete)?;
+            let of_record =
+                answer.record_errors.first().and_then(|one| one.batch_index_error_message.as_ref());
+            check(
+                &batch.partition,
+                answer.error_code,
+                of_record.or(answer.error_message.as_ref()),
+            )?;
+            Ok(answer.base_offset)
+        };
+        Ok(batches.iter().map(outcome_of).collect())
+    }
+
+    async fn renew_identity(&mut self) -> Result<()> {
+        let timeout_ms =
+            self.options.transaction_timeout.as_millis().try_into().unwrap_or(i32::MAX);
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(self.transactional_id())
+            .with_transaction_timeout_ms(timeout_ms);
+        let read = |response: InitProducerIdResponse| {
+            check("cannot start a producer", response.error_code, None)?;
+            Ok((response.producer_id.0, response.producer_epoch))
+        };
+        let identity = self.source.link.repeat(INIT_PRODUCER_ID_VERSION, &request, read).await?;
+        self.continue_as(identity);
+        Ok(())
+    }
+
+    fn continue_as(&mut self, (id, epoch): (i64, i16)) {
+        self.identity = ProducerIdAndEpoch { id: ProducerId(id), epoch: ProducerEpoch(epoch) };
+        self.sequences.clear();
+        self.is_spoiled = false;
+        self.is_in_transaction = false;
+    }
+
+    fn transactional_id(&self) -> Option<TransactionalId> {
+        self.options.transactional_id.as_deref().map(|id| TransactionalId(text(id)))
+    }
+
+    fn check_transaction(&self) -> Result<()> {
+        match self.is_in_transaction && self.is_spoiled {
+            true => {
+                Err(Error::new(ErrorKind::Abort, "a part of the transaction has failed: abort it"))
+            }
+            false => Ok(()),
+        }
+    }
+}
