@@ -26,6 +26,7 @@
 //! | `advice` | the recommended settings of each library on a slow store: backlog at a low rate, batches at full speed |
 //! | `recovery` | the time of a start after a kill, of a drain, and of the backlog after an outage of the store |
 //! | `edge` | the refusal of forged batches, and a fetch beside 1,000 long polls |
+//! | `embedded` | the library's first record and memory, beside Spring's embedded Kafka; its speed with and without a port |
 //! | `http` | look-ups and memory of the schema registry; produce over REST; validation of Avro |
 //! | `remote` | latency and objects of a cluster's object route, on a store as slow as a remote one |
 //!
@@ -222,10 +223,11 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "advice" => cases::advice::run(bench).await,
         "recovery" => cases::recovery::run(bench).await,
         "edge" => cases::edge::run(bench).await,
+        "embedded" => cases::embedded::run(bench).await,
         "http" => cases::http::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, transaction-state, advice, edge, http, recovery, remote, {}",
+            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, recovery, remote, {}",
             DEFAULT_CASES.join(", "),
             ZONE_CASES.join(", ")
         ),

@@ -7,6 +7,7 @@ pub mod clients;
 pub mod codecs;
 pub mod delayed;
 pub mod edge;
+pub mod embedded;
 pub mod groups;
 pub mod http;
 pub mod latency;

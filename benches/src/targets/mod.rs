@@ -3,6 +3,7 @@
 //! Targets are for developers: the console shows them, the published tables do not. A name must be
 //! clear without the row above it, because the README shows single rows.
 
+pub mod embedded;
 pub mod http;
 pub mod zones;
 
