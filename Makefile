@@ -177,6 +177,7 @@ verify: librdkafka ## Checks format, lints and types; changes no source
 	tests/lint/run.sh
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --locked --workspace $(SUITES) $(SIMULATIONS) -- -D warnings
+	$(CARGO) clippy --locked -p ottla --no-default-features -- -D warnings
 
 # `--examples` gives rustdoc the features of clippy, and so the same builds of the dependencies.
 rustdoc: librdkafka ## Writes the documentation of the source to target/doc, and checks its links
@@ -188,6 +189,10 @@ deny: ## Checks all dependencies with cargo-deny (cargo install cargo-deny --loc
 
 bench: export OPTIMISED = 1
 bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTER=1 for three zones, CASES="throughput start" for some cases)
+ifneq ($(filter embedded,$(CASES)),)
+	$(MAKE) library
+	tests/tools/install.sh spring
+endif
 	$(BUILD) --config .cargo/bench.toml --bin ottla-benches --example apply_speed
 	target/debug/ottla-benches $(or $(CASES),$(if $(CLUSTER),life offered single-records))
 

@@ -4,6 +4,7 @@
  *   host process    prints the MB/s of produce and of read in process
  *   host port       the same through the Kafka port of its instance
  */
+#define _POSIX_C_SOURCE 200809L
 #include <ottla.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the tools of the tests and benchmarks into .tools/ of the checkout, and nothing into the system.
 #
-#   install.sh            the tools of all suites and benchmarks, without `flink` and `last-release`
+#   install.sh            the tools of all suites and benchmarks, without `flink`, `spring` and `last-release`
 #   install.sh --test     those of `make test`
 #   install.sh --release  those of `make test-release`
 #   install.sh NAME...    these tools and their prerequisites
@@ -30,7 +30,7 @@ LANES=(
   "versitygw go"
   "last-release rskafka rust-tests"
   "node-native node azurite console"
-  "java kafka java-binding binding-tests flink kubernetes"
+  "java kafka java-binding binding-tests flink spring kubernetes"
   "python kafka-python-tests old-confluent deploy-tests monitoring"
   "minio helm vault kcat promtool prometheus chromium rsyslog postgres ruby valgrind pkg-config linters"
 )
@@ -63,6 +63,7 @@ version_of() {
     binding-tests) checksum tests/bindings/pom.xml bindings/node/package.json ;;
     ruby) echo "$RUBY_VERSION" ;;
     flink) checksum tests/clients/flink ;;
+    spring) checksum benches/embedded/pom.xml benches/embedded/SpringHost.java ;;
     kafka) checksum tests/tools/kafka/pom.xml ;;
     python) checksum tests/clients/python/requirements.txt ;;
     kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
@@ -303,6 +304,13 @@ install_flink() {
   rm -rf "$tools/flink"
   copy_jars tests/clients/flink/pom.xml "$tools/flink/jars"
   javac -J-XX:TieredStopAtLevel=1 -d "$tools/flink/classes" -cp "$tools/flink/jars/*" tests/clients/flink/*.java
+}
+
+install_spring() {
+  need_maven
+  rm -rf "$tools/spring"
+  copy_jars benches/embedded/pom.xml "$tools/spring/jars"
+  javac -proc:none -d "$tools/spring/classes" -cp "$tools/spring/jars/*" benches/embedded/SpringHost.java
 }
 
 install_kafka() {

@@ -1,7 +1,8 @@
 //! The address and region of an S3 bucket, and the authorities that connections trust.
 
 use super::*;
-use crate::access::{CloudAccess, NO_CERTIFICATES, S3Access, s3};
+use crate::access::{CloudAccess, S3Access, s3};
+use crate::advice::NO_CERTIFICATES;
 use crate::limits::READ_TIMEOUT;
 use crate::{StoreErrorKind, advice};
 
