@@ -13,6 +13,8 @@ import org.springframework.kafka.test.EmbeddedKafkaKraftBroker;
 
 /** Prints the milliseconds to the first record read in a group from Spring's embedded Kafka, and the MiB that it adds. */
 public final class SpringHost {
+    private SpringHost() { }
+
     public static void main(String[] arguments) throws Exception {
         double before = residentMebibytes();
         long began = System.nanoTime();

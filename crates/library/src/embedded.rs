@@ -9,6 +9,7 @@ use std::num::NonZero;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
+use ottla_archive::ArchiveError;
 use ottla_archive::bucket_log::{BucketLog, OwnershipError};
 use ottla_broker::InProcessDoor;
 use ottla_env::{delay, spawn_blocking};
@@ -20,7 +21,7 @@ use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, kind_of_store};
 use crate::limits::{NODE_THREADS_MAX, PAUSE_MAX, PAUSE_MIN, STOP_MAX, THREADS_END_MAX};
 
 /// The facts about a node that all its lives share.
@@ -60,7 +61,10 @@ impl EmbeddedNode {
         let (published, living) = watch::channel(None);
         let is_in_memory = options.store_url.parse() == Ok(StoreUrl::Memory);
         let memory = is_in_memory.then(ottla_object_io::memory);
-        (Self { demands, living }, NodeSupervisor { options, memory, demanded, published })
+        (
+            Self { demands, living },
+            NodeSupervisor { options, cluster: None, memory, demanded, published },
+        )
     }
 
     /// The node, which is started if it does not live.
@@ -97,6 +101,8 @@ impl EmbeddedNode {
 /// Starts and ends the lives of a node.
 pub(crate) struct NodeSupervisor {
     options: NodeOptions,
+    /// That of its first life.
+    cluster: Option<ClusterId>,
     /// A store in memory outlasts a life.
     memory: Option<Arc<dyn Store>>,
     demanded: mpsc::Receiver<NodeDemand>,
@@ -152,7 +158,7 @@ impl NodeSupervisor {
         demand: Option<NodeDemand>,
         mut closed: Pin<&mut impl Future<Output = ()>>,
     ) -> LifeEnd {
-        let turn = if demand.is_some() { BucketTurn::Wanted } else { BucketTurn::Returning };
+        let turn = BucketTurn { is_returning: demand.is_none(), cluster: self.cluster };
         let started = tokio::select! {
             biased;
             () = &mut closed => return LifeEnd::Closed(Ok(())),
@@ -215,6 +221,7 @@ impl NodeSupervisor {
 
     /// Shows the node to the operations, and keeps its ports for later lives.
     fn publish(&mut self, node: &Node) -> Arc<LivingNode> {
+        self.cluster = Some(node.cluster_id());
         let options = &mut self.options;
         let mut kafka = None;
         if let (Some(listener), Some(address)) =
@@ -265,11 +272,14 @@ fn of_start(error: &NodeStartError) -> Error {
             OwnershipError::Owned(_) => ErrorKind::Busy,
             OwnershipError::OfCluster => ErrorKind::Invalid,
             OwnershipError::Truncated(_) => ErrorKind::Other,
+            OwnershipError::Archive(ArchiveError::Store(error)) => kind_of_store(error),
             _ => ErrorKind::Unavailable,
         },
-        NodeStartError::ReadMarker(_)
-        | NodeStartError::FenceProbe { .. }
-        | NodeStartError::Ended(_) => ErrorKind::Unavailable,
+        NodeStartError::ReadMarker(error) | NodeStartError::FenceProbe { source: error, .. } => {
+            kind_of_store(error)
+        }
+        NodeStartError::Ended(_) => ErrorKind::Unavailable,
+        NodeStartError::BucketReplaced { .. } => ErrorKind::NotFound,
         NodeStartError::OpenStore(_) | NodeStartError::StateExpires { .. } => ErrorKind::Invalid,
         _ => ErrorKind::Other,
     };

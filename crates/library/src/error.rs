@@ -6,6 +6,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::kafka::error_text;
+use ottla_object_io::{StoreError, StoreErrorKind};
 
 use crate::record::Position;
 
@@ -157,6 +158,15 @@ pub(crate) fn of_failure(failure: &Failure) -> Error {
         _ => ErrorKind::Unavailable,
     };
     Error::new(kind, failure.to_string())
+}
+
+/// The kind of a store's error.
+pub(crate) fn kind_of_store(error: &StoreError) -> ErrorKind {
+    match error.kind() {
+        StoreErrorKind::Denied => ErrorKind::Denied,
+        StoreErrorKind::Invalid => ErrorKind::Invalid,
+        _ => ErrorKind::Unavailable,
+    }
 }
 
 /// The error of a response that lacks a part.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_client::context::ClientContext;
 use ottla_client::kafka::KafkaClient;
+use ottla_env::Random;
 use ottla_model::HostPort;
 use ottla_node::BucketReader;
 use parking_lot::{Mutex, RwLock};
@@ -23,6 +24,9 @@ use tokio::time::timeout;
 use crate::embedded::{EmbeddedNode, NodeSupervisor};
 use crate::error::{Error, ErrorKind, Result};
 use crate::limits::{LEAVE_MAX, THREADS_END_MAX};
+
+/// The beginning of the ids of members whose node is in their process.
+pub(crate) const EMBEDDED_MEMBER: &str = "ottla-embedded-";
 
 /// The other end of an instance's requests.
 pub(crate) enum Destination {
@@ -51,6 +55,8 @@ pub(crate) struct Instance {
     pub client: Arc<ClientContext>,
     pub timeout: Duration,
     process: u32,
+    /// Tells it from all other instances.
+    nonce: u64,
     /// `None` once it ends. A poll holds the lock, because a timer of an ended runtime panics.
     runtime: RwLock<Option<Handle>>,
     phase: watch::Sender<InstancePhase>,
@@ -83,6 +89,7 @@ impl InstanceOwner {
             client,
             timeout,
             process: std::process::id(),
+            nonce: Random::system().u64(),
             runtime: RwLock::new(Some(runtime.handle().clone())),
             phase: watch::Sender::new(InstancePhase::Open),
             tasks: Mutex::default(),
@@ -158,6 +165,12 @@ impl Instance {
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         tasks.spawn(task);
+    }
+
+    /// The beginning of its members' ids, if it has a node.
+    pub fn member_prefix(&self) -> Option<String> {
+        let has_node = matches!(self.destination, Destination::Node(_));
+        has_node.then(|| format!("{EMBEDDED_MEMBER}{:016x}-", self.nonce))
     }
 
     pub fn new_connection(&self) -> Arc<IdleConnection> {

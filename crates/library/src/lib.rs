@@ -8,7 +8,7 @@
 //! | [`blocking`] | the same interface without `async` |
 //! | `handle`, `topics`, `faults` | [`Ottla`] and its operations |
 //! | `producer`, `reader`, `consumer`, `share_consumer` | the handles that write and read |
-//! | `member`, `cursor`, `source` | heartbeats; positions; the two origins of records |
+//! | `member`, `predecessors`, `cursor`, `source` | heartbeats; the members of earlier owners; positions; the two origins of records |
 //! | `link` | a connection, and the repetition of requests |
 //! | `instance`, `embedded` | the threads of an instance; its node |
 //! | `options`, `record`, `error` | values |
@@ -26,6 +26,7 @@ mod limits;
 mod link;
 mod member;
 mod options;
+mod predecessors;
 mod producer;
 mod reader;
 mod record;

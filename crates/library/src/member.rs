@@ -22,14 +22,15 @@ use crate::error::{Error, ErrorKind, Result, check};
 use crate::instance::Instance;
 use crate::limits::{LEAVE_MAX, PAUSE_MAX, PAUSE_MIN, REBALANCE_TIMEOUT_MS};
 use crate::link::{Link, LinkTarget, Retries, by_topic};
+use crate::predecessors::remove_predecessors;
 use crate::record::PartitionKey;
 use crate::source::{KnownTopic, RecordSource};
 
-const HEARTBEAT_VERSION: i16 = 1;
+pub(crate) const HEARTBEAT_VERSION: i16 = 1;
 
 /// The epochs with which a member joins and leaves.
 const JOINS: i32 = 0;
-const LEAVES: i32 = -1;
+pub(crate) const LEAVES: i32 = -1;
 
 /// The partitions of an assignment, by the id of their topic.
 type WireAssignment = Vec<(Uuid, Vec<i32>)>;
@@ -76,7 +77,9 @@ impl GroupMember {
         if topics.is_empty() || group.is_empty() {
             return Err(Error::invalid("a consumer needs the name of a group, and a topic"));
         }
-        let id = text(&Uuid::from_u128(Random::system().u128()).to_string());
+        let prefix = instance.member_prefix();
+        let unique = Uuid::from_u128(Random::system().u128());
+        let id = text(&format!("{}{unique}", prefix.as_deref().unwrap_or_default()));
         let link = Link::new(instance, LinkTarget::Coordinator(group.into()));
         let mut task = Heartbeats {
             kind,
@@ -92,6 +95,16 @@ impl GroupMember {
         let mut retries = Retries::new(instance.timeout);
         while let Err(error) = retries.bound(task.beat()).await {
             retries.pause(error).await?;
+        }
+        if let Some(prefix) = prefix {
+            // Otherwise their sessions end.
+            drop(
+                timeout(
+                    LEAVE_MAX,
+                    remove_predecessors(&mut task.source.link, kind, group, &prefix),
+                )
+                .await,
+            );
         }
         let (stays, is_dropped) = oneshot::channel();
         let (at_end, left) = oneshot::channel::<()>();

@@ -102,6 +102,9 @@ impl Options {
     /// The options of a node on a store. It has only the listeners that are set.
     pub(crate) fn of_node(&self, url: &str) -> Result<NodeOptions> {
         let url = store_url(url)?;
+        if self.settings.contains_key("object_store.url") {
+            return Err(Error::invalid("object_store.url is the argument of open: unset it"));
+        }
         let mut settings = BTreeMap::from(DEFAULTS.map(|(name, value)| (name, value.to_owned())));
         settings.insert("controller.bucket_wait", format!("{}ms", self.timeout.as_millis()));
         // An object in memory costs less than an entry of the log.
@@ -117,7 +120,10 @@ impl Options {
             settings.iter().map(|(name, value)| (variable(name).into(), value.into()));
         let sources = Sources { environment: environment.collect(), ..Sources::default() };
         let mut loaded = sources.load().map_err(|errors| {
-            let rename = |text: String, name: &&str| text.replace(&variable(name), name);
+            let rename = |text: String, name: &&str| {
+                text.replace(&format!("environment {}", variable(name)), name)
+                    .replace(&variable(name), name)
+            };
             Error::invalid(settings.keys().rev().fold(errors.to_string(), rename))
         })?;
         let checked = CheckedSettings::new(&mut loaded, None);
@@ -167,6 +173,11 @@ fn store_url(url: &str) -> Result<String> {
         return Err(Error::invalid(
             "the URL is empty: pass memory:, a directory or s3://bucket/prefix",
         ));
+    }
+    if url == "memory" || url.starts_with('~') {
+        return Err(Error::invalid(format!(
+            "{url} would be a new directory of that name: pass memory:, an absolute path, or ./{url}"
+        )));
     }
     let parsed: StoreUrl = url.parse().map_err(|error| Error::of(ErrorKind::Invalid, &error))?;
     let StoreUrl::File(path) = parsed else { return Ok(parsed.to_string()) };

@@ -10,15 +10,17 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataResponse,
 };
+use ottla_archive::ArchiveError;
 use ottla_client::kafka::topic_name;
 use ottla_client::topics::{EARLIEST, LATEST, METADATA_VERSION};
 use ottla_model::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
 use ottla_node::{BucketReader, BucketReaderError, ReadOnlyFetch};
+use ottla_object_io::ClaimError;
 use ottla_storage::read::{FetchPartition, IsolationLevel, ReadError};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::error::{Error, ErrorKind, Result, check, incomplete};
+use crate::error::{Error, ErrorKind, Result, check, incomplete, kind_of_store};
 use crate::instance::Destination;
 use crate::limits::{FETCH_WAIT_MAX, POLL_BYTES};
 use crate::link::{Link, by_topic, metadata_request};
@@ -297,6 +299,8 @@ pub(crate) fn of_bucket(error: &BucketReaderError) -> Error {
     let kind = match error {
         BucketReaderError::Open(_) => ErrorKind::Invalid,
         BucketReaderError::Empty(_) => ErrorKind::NotFound,
+        BucketReaderError::Marker(ClaimError::Store(error))
+        | BucketReaderError::Archive(ArchiveError::Store(error)) => kind_of_store(error),
         _ => ErrorKind::Unavailable,
     };
     Error::of(kind, error)

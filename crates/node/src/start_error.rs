@@ -102,6 +102,14 @@ pub enum NodeStartError {
         /// The reason.
         source: OwnershipError,
     },
+    /// The bucket has lost the cluster that this process had before a hand-over.
+    #[error("{url} no longer has cluster {cluster}: put its objects back, or open the bucket anew")]
+    BucketReplaced {
+        /// The store's URL.
+        url: String,
+        /// The cluster that it had.
+        cluster: ClusterId,
+    },
     /// A lifecycle rule would delete topics, offsets and users.
     #[error(
         "the lifecycle rule '{rule}' would delete the state with the records: replace it by one \

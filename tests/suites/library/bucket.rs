@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use ottla::{ErrorKind, Options, ProducerOptions, Record, Start};
+use ottla::{ErrorKind, Fault, Options, ProducerOptions, Record, Start};
 use ottla_tests::azurite::Azurite;
 use ottla_tests::google_storage::GoogleStorage;
 use ottla_tests::ottla::Ottla as Server;
@@ -181,6 +181,42 @@ async fn a_restore_gives_the_bucket_to_a_node_with_a_disk_for_good() -> Result<(
     server.stop().await?;
     let refused = ottla::open(&url).await.unwrap_err();
     assert!(refused.to_string().contains("belongs to a cluster"), "{refused}");
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_member_of_a_crashed_job_does_not_keep_its_partitions() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("crashed-member")?;
+    let url = scratch.path().display().to_string();
+    let crashed = ottla::open(&url).await?;
+    crashed.configure_group("g", &[("consumer.session.timeout.ms", "60000")]).await?;
+    send(&crashed, "t", &["a"]).await?;
+    let mut member = crashed.consumer("g", &["t"], Start::Earliest).await?;
+    take(1, async || member.poll(POLL).await).await?;
+    crashed.inject(Fault::drop_request().on("ConsumerGroupHeartbeat").always()).await?;
+    crashed.close().await?;
+    let next = ottla::open(&url).await?;
+    let mut member = next.consumer("g", &["t"], Start::Earliest).await?;
+    assert_eq!(values(&member.poll(Duration::from_secs(30)).await?), ["a"]);
+    next.close().await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_instance_does_not_continue_in_a_bucket_that_was_emptied() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("emptied")?;
+    let bucket = scratch.path().join("bucket");
+    let instance = ottla::open(&bucket.display().to_string()).await?;
+    send(&instance, "t", &["a"]).await?;
+    std::fs::rename(&bucket, scratch.path().join("away"))?;
+    assert_eq!(instance.restart().await.map_err(|error| error.kind()), Err(ErrorKind::NotFound));
+    let refused = send(&instance, "t", &["b"]).await.unwrap_err();
+    assert!(refused.to_string().contains("no longer has cluster"), "{refused}");
+    instance.close().await?;
     scratch.done();
     Ok(())
 }

@@ -34,7 +34,8 @@ async fn keep_failing(node: &Ottla) -> Result<()> {
         }
         node.registry().post("/subjects/s/versions", &serde_json::json!({"schema": "{"})).await?;
         let records = serde_json::json!({"records": [{"value": "eHh4".repeat(500)}]});
-        node.rest().post("/topics/slim", &records).await?;
+        let rest = node.rest().header("content-type", "application/vnd.kafka.binary.v2+json");
+        rest.post("/topics/slim", &records).await?;
         ottla_env::delay(Duration::from_millis(500)).await;
     }
 }

@@ -46,12 +46,13 @@ use crate::unfinished_copy::UnfinishedCopy;
 const RAFT_ID: u64 = 1;
 
 /// The way in which a start of such a node asks for the bucket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BucketTurn {
-    /// It takes the bucket from an idle owner.
-    Wanted,
-    /// It has handed over, and takes the bucket back when its successor has closed, or has been idle for a minute.
-    Returning,
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BucketTurn {
+    /// Whether it has handed over, and takes the bucket back only when its successor has closed, or has been idle for a minute.
+    /// Otherwise it takes it from any idle owner.
+    pub is_returning: bool,
+    /// The cluster that an earlier node of this process has had.
+    pub cluster: Option<ClusterId>,
 }
 
 /// The bucket of a running node.
@@ -114,7 +115,7 @@ pub(crate) async fn start_owner(
     turn: BucketTurn,
 ) -> Result<(OwnedBucket, Controller, Arc<dyn Disk>), NodeStartError> {
     let options = context.options;
-    let cluster = find_or_found_cluster(context, store).await?;
+    let cluster = find_or_found_cluster(context, store, turn.cluster).await?;
     lifecycle::refuse_expiring_state(context, &**store, cluster).await?;
     let parts = OwnerParts {
         store: Arc::clone(store),
@@ -123,11 +124,9 @@ pub(crate) async fn start_owner(
         clock: context.clock.clone(),
         random: context.random.clone(),
     };
-    let terms = match turn {
-        BucketTurn::Wanted => {
-            TurnTerms { wait_max: options.controller.bucket_wait, idle_min: Duration::ZERO }
-        }
-        BucketTurn::Returning => TurnTerms { wait_max: None, idle_min: RETURN_AFTER_IDLE },
+    let terms = match turn.is_returning {
+        false => TurnTerms { wait_max: options.controller.bucket_wait, idle_min: Duration::ZERO },
+        true => TurnTerms { wait_max: None, idle_min: RETURN_AFTER_IDLE },
     };
     let taken = Box::pin(take_over(parts, terms)).await;
     let url = options.store_url.clone();
@@ -193,13 +192,19 @@ async fn start_controller(
 async fn find_or_found_cluster(
     context: &StartContext<'_>,
     store: &Arc<dyn Store>,
+    earlier: Option<ClusterId>,
 ) -> Result<ClusterId, NodeStartError> {
     let url = &context.options.store_url;
     let failed = |source| match source {
         ClaimError::Store(error) => NodeStartError::ReadMarker(error),
         source => NodeStartError::Claim { url: url.clone(), source },
     };
-    if let Some(cluster) = bucket_owner(&**store).await.map_err(failed)? {
+    let owner = bucket_owner(&**store).await.map_err(failed)?;
+    // The producers of its clients would be taken for those of another cluster.
+    if let Some(cluster) = earlier.filter(|had| owner != Some(*had)) {
+        return Err(NodeStartError::BucketReplaced { url: url.clone(), cluster });
+    }
+    if let Some(cluster) = owner {
         return Ok(cluster);
     }
     if let Some(UnfinishedCopy { of, at, .. }) = UnfinishedCopy::read(&**store).await? {

@@ -68,7 +68,7 @@ impl Node {
         options: &NodeOptions,
         environment: NodeEnvironment,
     ) -> Result<Self, NodeStartError> {
-        Self::start_in_turn(options, environment, BucketTurn::Wanted).await
+        Self::start_in_turn(options, environment, BucketTurn::default()).await
     }
 
     /// The same for a node with only a bucket, which may have [handed it over](Self::has_handed_over).

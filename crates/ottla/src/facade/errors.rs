@@ -46,6 +46,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         | NodeStartError::WrongStore { .. }
         | NodeStartError::Unfenced { .. }
         | NodeStartError::StateExpires { .. }
+        | NodeStartError::BucketReplaced { .. }
         | NodeStartError::UnfinishedCopy { .. }
         | NodeStartError::Broker(_) => Error::msg(context),
     }

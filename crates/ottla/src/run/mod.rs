@@ -13,6 +13,7 @@ use anyhow::Context as _;
 use banner::Banner;
 use ottla_client::failure::Failure;
 use ottla_config::{LoadedConfig, LogFormat, Role};
+use ottla_model::ClusterId;
 use ottla_node::{
     BucketTurn, CheckedSettings, DRAIN_MAX, HttpApiKind, MachineMemory, Node, NodeEnd,
     NodeEnvironment, NodeOptions,
@@ -60,7 +61,7 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
              the hard limit (LimitNOFILE, ulimit -n) to {OPEN_FILES_MIN} or more"
         );
     }
-    let mut turn = BucketTurn::Wanted;
+    let mut turn = BucketTurn::default();
     loop {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
@@ -68,22 +69,24 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
             .build()
             .context("cannot start the runtime")?;
         let ended = runtime.block_on(until_stopped(checked.clone(), settings, turn));
-        // Tasks that still run are reads and writes without a caller.
-        runtime.shutdown_background();
-        if !matches!(ended, Ok(ControlFlow::Continue(()))) {
+        let Ok(ControlFlow::Continue(cluster)) = ended else {
+            // Tasks that still run are reads and writes without a caller.
+            runtime.shutdown_background();
             logs::flush();
             return ended.map(drop);
-        }
-        turn = BucketTurn::Returning;
+        };
+        // The next node needs the ports that the tasks still have.
+        runtime.shutdown_timeout(DRAIN_MAX);
+        turn = BucketTurn { is_returning: true, cluster: Some(cluster) };
     }
 }
 
-/// Runs a node until a signal or a failure ends it. Continues when it has handed its bucket over.
+/// Runs a node until a signal or a failure ends it. Continues with its cluster when it has handed its bucket over.
 async fn until_stopped(
     checked: CheckedSettings,
     settings: &LoadedConfig,
     turn: BucketTurn,
-) -> Result<ControlFlow<()>, Failure> {
+) -> Result<ControlFlow<(), ClusterId>, Failure> {
     let CheckedSettings { options, memory, .. } = checked;
     let mut signals = Signals::watch().context("cannot watch for signals")?;
     let node = tokio::select! {
@@ -115,7 +118,7 @@ async fn until_stopped(
         end = node.ended() => Some(end),
     };
     if failed.is_some() && node.has_handed_over() {
-        return Ok(ControlFlow::Continue(()));
+        return Ok(ControlFlow::Continue(node.cluster_id()));
     }
     if let Some(end @ NodeEnd::Controller(_)) = failed {
         return Err(Failure::new(end));
