@@ -26,7 +26,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::limits::{LEAVE_MAX, THREADS_END_MAX};
 
 /// The beginning of the ids of members whose node is in their process.
-pub(crate) const EMBEDDED_MEMBER: &str = "ottla-embedded-";
+pub(crate) const EMBEDDED_MEMBER: &str = "embedded-";
 
 /// The other end of an instance's requests.
 pub(crate) enum Destination {

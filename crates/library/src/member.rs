@@ -78,8 +78,12 @@ impl GroupMember {
             return Err(Error::invalid("a consumer needs the name of a group, and a topic"));
         }
         let prefix = instance.member_prefix();
-        let unique = Uuid::from_u128(Random::system().u128());
-        let id = text(&format!("{}{unique}", prefix.as_deref().unwrap_or_default()));
+        let random = Random::system();
+        // The id of a share member has at most 36 bytes.
+        let id = text(&match &prefix {
+            Some(prefix) => format!("{prefix}{:08x}", random.u64() as u32),
+            None => Uuid::from_u128(random.u128()).to_string(),
+        });
         let link = Link::new(instance, LinkTarget::Coordinator(group.into()));
         let mut task = Heartbeats {
             kind,
