@@ -224,4 +224,9 @@ impl OwnerChecker {
     pub fn acknowledged(&self) -> usize {
         self.acknowledged.len()
     }
+
+    /// Whether a batch waits for its response.
+    pub fn has_batch_in_flight(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
 }

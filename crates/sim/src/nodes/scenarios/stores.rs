@@ -156,6 +156,10 @@ impl World {
     /// A batch is acknowledged at once. The store then returns.
     fn acknowledge_without_store(&mut self) -> Result<(), Violation> {
         let before = self.owner.acknowledged();
+        // All producers may rest for longer than the bound.
+        self.within(RETURN_MS_MAX, "no producer sends", |world| {
+            world.owner.has_batch_in_flight() || world.owner.acknowledged() > before
+        })?;
         self.within(INLINE_MS_MAX, "a batch waits for a claim", |world| {
             world.owner.acknowledged() > before
         })?;
