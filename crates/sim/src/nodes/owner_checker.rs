@@ -225,8 +225,8 @@ impl OwnerChecker {
         self.acknowledged.len()
     }
 
-    /// Whether a batch waits for its response.
-    pub fn has_batch_in_flight(&self) -> bool {
-        !self.in_flight.is_empty()
+    /// The number of acknowledged batches, once all that are in flight now are among them.
+    pub fn acknowledged_or_in_flight(&self) -> usize {
+        self.acknowledged.len() + self.in_flight.len()
     }
 }

@@ -22,8 +22,6 @@ const SLOW_REQUEST: Duration = Duration::from_secs(3);
 
 /// A batch that needs no request of the store is acknowledged in this time, with the rest of its producer.
 const INLINE_MS_MAX: u64 = 1_000;
-/// The responses to earlier commits have arrived after this time.
-const RESPONDED_MS: u64 = 200;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -149,17 +147,12 @@ impl World {
         self.within(RETURN_MS_MAX, "no other controller leads", |world| {
             world.leader().is_some_and(|at| at != leader)
         })?;
-        self.pass(RESPONDED_MS)?;
         self.acknowledge_without_store()
     }
 
-    /// A batch is acknowledged at once. The store then returns.
+    /// A batch that is sent from now on is acknowledged at once. The store then returns.
     fn acknowledge_without_store(&mut self) -> Result<(), Violation> {
-        let before = self.owner.acknowledged();
-        // All producers may rest for longer than the bound.
-        self.within(RETURN_MS_MAX, "no producer sends", |world| {
-            world.owner.has_batch_in_flight() || world.owner.acknowledged() > before
-        })?;
+        let before = self.owner.acknowledged_or_in_flight();
         self.within(INLINE_MS_MAX, "a batch waits for a claim", |world| {
             world.owner.acknowledged() > before
         })?;
