@@ -148,7 +148,8 @@ impl Consumer {
     pub(crate) fn committable(&mut self) -> (i32, &BTreeMap<PartitionKey, i64>) {
         let standing = self.member.standing.borrow();
         let epoch = standing.epoch;
-        let (owned, losses) = (standing.owned.clone(), standing.losses);
+        let owned = standing.owned.clone();
+        let losses = standing.losses;
         drop(standing);
         self.keep_only(&owned, losses);
         (epoch, &self.cursor.positions)

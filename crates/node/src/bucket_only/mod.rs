@@ -175,7 +175,8 @@ async fn start_controller(
     // The bucket has every command that is applied.
     options.condemned_delay.after_archive = false;
     rpc.services.offer_raft(Arc::new(options.raft_server.clone()));
-    let (data_dir, node) = (options.data_dir.clone(), options.node_id);
+    let data_dir = options.data_dir.clone();
+    let node = options.node_id;
     let write_files = move || {
         EmptyDirectory::open(&*disk, &data_dir, node)?.write((node, RAFT_ID), &state)?.finish()
     };

@@ -86,7 +86,8 @@ impl Node {
                 .services
                 .offer_control(context.options.security.control_service(controller.api()));
         }
-        let (url, cluster) = (&context.options.store_url, self.cluster_id());
+        let url = &context.options.store_url;
+        let cluster = self.cluster_id();
         let local = controller.as_ref().map(|(controller, ..)| *controller);
         bucket::claim((&*patient, url), (&*control, local), cluster, &context.random).await?;
         let fence = controller.as_mut().and_then(|(_, checks, _)| checks.fence.take());
