@@ -1,4 +1,6 @@
 //! A connection within one process. It needs no file and no port.
+//!
+//! Bytes travel in chunks, which both ends copy outside the lock. So the reader copies one while the writer fills the next.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -11,15 +13,18 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{SimulatedReader, Socket};
 
-/// The bytes in flight in one direction.
-const WINDOW_BYTES: usize = 1 << 20;
+/// The most bytes of one write. A chunk stays in the processor's cache, and below the size for which allocators map pages.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The chunks in flight in one direction.
+const WINDOW_CHUNKS: usize = 32;
 
 /// The two ends of a new connection.
 pub fn pipe() -> (Socket, Socket) {
     let there = Arc::<Mutex<PipeDirection>>::default();
     let back = Arc::<Mutex<PipeDirection>>::default();
     let end = |input: &Arc<_>, output: &Arc<_>| {
-        let reader = Box::new(PipeReader(Arc::clone(input)));
+        let reader = Box::new(PipeReader { pipe: Arc::clone(input), chunk: Vec::new(), read: 0 });
         Socket::simulated(reader, Box::new(PipeWriter(Arc::clone(output))))
     };
     (end(&back, &there), end(&there, &back))
@@ -27,7 +32,10 @@ pub fn pipe() -> (Socket, Socket) {
 
 #[derive(Debug, Default)]
 struct PipeDirection {
-    bytes: VecDeque<u8>,
+    /// None is empty.
+    chunks: VecDeque<Vec<u8>>,
+    /// Full-size chunks that were read, for later writes.
+    spare: Vec<Vec<u8>>,
     /// Whether either end has closed it.
     is_closed: bool,
     reader: Option<Waker>,
@@ -45,34 +53,52 @@ impl PipeDirection {
 }
 
 #[derive(Debug)]
-struct PipeReader(Arc<Mutex<PipeDirection>>);
+struct PipeReader {
+    pipe: Arc<Mutex<PipeDirection>>,
+    chunk: Vec<u8>,
+    /// The bytes of the chunk that were read.
+    read: usize,
+}
 
 #[derive(Debug)]
 struct PipeWriter(Arc<Mutex<PipeDirection>>);
 
 impl AsyncRead for PipeReader {
     fn poll_read(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut pipe = self.0.lock();
-        if pipe.bytes.is_empty() && !pipe.is_closed {
-            pipe.reader = Some(context.waker().clone());
-            return Poll::Pending;
+        let Self { pipe, chunk, read } = &mut *self;
+        if *read == chunk.len() {
+            let mut pipe = pipe.lock();
+            let used = std::mem::take(chunk);
+            *read = 0;
+            if used.capacity() >= CHUNK_BYTES && pipe.spare.len() < WINDOW_CHUNKS {
+                pipe.spare.push(used);
+            }
+            match pipe.chunks.pop_front() {
+                Some(next) => *chunk = next,
+                None if pipe.is_closed => {}
+                None => {
+                    pipe.reader = Some(context.waker().clone());
+                    return Poll::Pending;
+                }
+            }
+            if pipe.chunks.len() <= WINDOW_CHUNKS / 2 {
+                pipe.writer.take().into_iter().for_each(Waker::wake);
+            }
         }
-        let (first, _) = pipe.bytes.as_slices();
-        let length = first.len().min(buffer.remaining());
-        buffer.put_slice(&first[..length]);
-        pipe.bytes.drain(..length);
-        pipe.writer.take().into_iter().for_each(Waker::wake);
+        let length = (chunk.len() - *read).min(buffer.remaining());
+        buffer.put_slice(&chunk[*read..*read + length]);
+        *read += length;
         Poll::Ready(Ok(()))
     }
 }
 
 impl SimulatedReader for PipeReader {
     fn poll_closed_by_peer(&self, context: &mut Context<'_>) -> Poll<()> {
-        let mut pipe = self.0.lock();
+        let mut pipe = self.pipe.lock();
         if pipe.is_closed {
             return Poll::Ready(());
         }
@@ -81,7 +107,7 @@ impl SimulatedReader for PipeReader {
     }
 
     fn has_unread(&self) -> bool {
-        !self.0.lock().bytes.is_empty()
+        self.read < self.chunk.len() || !self.pipe.lock().chunks.is_empty()
     }
 }
 
@@ -99,21 +125,29 @@ impl AsyncWrite for PipeWriter {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        let length = slices.iter().map(|slice| slice.len()).sum::<usize>().min(CHUNK_BYTES);
         let mut pipe = self.0.lock();
-        let before = pipe.bytes.len();
         if pipe.is_closed {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        if before == WINDOW_BYTES {
+        if length == 0 {
+            return Poll::Ready(Ok(0));
+        }
+        if pipe.chunks.len() == WINDOW_CHUNKS {
             pipe.writer = Some(context.waker().clone());
             return Poll::Pending;
         }
+        let spare = pipe.spare.pop();
+        drop(pipe);
+        let mut chunk = spare.unwrap_or_else(|| Vec::with_capacity(length));
+        chunk.clear();
         for slice in slices {
-            let length = slice.len().min(WINDOW_BYTES - pipe.bytes.len());
-            pipe.bytes.extend(&slice[..length]);
+            chunk.extend_from_slice(&slice[..slice.len().min(length - chunk.len())]);
         }
+        let mut pipe = self.0.lock();
+        pipe.chunks.push_back(chunk);
         pipe.reader.take().into_iter().for_each(Waker::wake);
-        Poll::Ready(Ok(pipe.bytes.len() - before))
+        Poll::Ready(Ok(length))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -132,7 +166,7 @@ impl AsyncWrite for PipeWriter {
 
 impl Drop for PipeReader {
     fn drop(&mut self) {
-        self.0.lock().close();
+        self.pipe.lock().close();
     }
 }
 
@@ -150,7 +184,8 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_beyond_the_window_arrive_in_order_and_before_the_close() {
-        let sent: Vec<u8> = (0..3 * WINDOW_BYTES + 7).map(|at| (at % 251) as u8).collect();
+        let sent: Vec<u8> =
+            (0..3 * WINDOW_CHUNKS * CHUNK_BYTES + 7).map(|at| (at % 251) as u8).collect();
         let (mut near, far) = pipe();
         let (mut input, mut output) = far.into_split();
         let mut received = Vec::new();
