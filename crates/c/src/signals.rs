@@ -33,14 +33,18 @@ impl Drop for BlockedSignals {
     fn drop(&mut self) {
         let mut pending = MaybeUninit::zeroed();
         let mut pipe = MaybeUninit::zeroed();
-        // SAFETY: all sets are valid. `sigwait` returns at once, because its signal is pending.
+        // SAFETY: all sets are valid. The wait has no time, since another thread may take a signal of the process.
         unsafe {
             libc::sigpending(pending.as_mut_ptr());
             let is_raised = libc::sigismember(pending.as_ptr(), libc::SIGPIPE) == 1;
             if is_raised && libc::sigismember(&self.0, libc::SIGPIPE) == 0 {
                 libc::sigemptyset(pipe.as_mut_ptr());
                 libc::sigaddset(pipe.as_mut_ptr(), libc::SIGPIPE);
-                libc::sigwait(pipe.as_ptr(), &mut 0);
+                libc::sigtimedwait(
+                    pipe.as_ptr(),
+                    null_mut(),
+                    &libc::timespec { tv_sec: 0, tv_nsec: 0 },
+                );
             }
             libc::pthread_sigmask(libc::SIG_SETMASK, &self.0, null_mut());
         }
