@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::limits::{FOLLOWER_LISTING_AFTER, FOLLOWER_PIECES_AT_ONCE, FOLLOWER_TRUST};
 use crate::{ArchiveError, ArchiveListing, ArchivedState, read_archive, read_piece};
 
-/// See the module.
+/// A state that follows the archive in a bucket.
 #[derive(Debug)]
 pub struct ArchiveFollower {
     store: Arc<dyn Store>,

@@ -32,7 +32,7 @@ pub(crate) enum LinkTarget {
     Coordinator(Arc<str>),
 }
 
-/// See the module.
+/// One connection to a broker, opened on demand.
 pub(crate) struct Link {
     pub instance: Arc<Instance>,
     pub target: LinkTarget,

@@ -54,7 +54,7 @@ pub(crate) struct MemberStanding {
     failure: Option<Error>,
 }
 
-/// See the module. Dropping it leaves the group.
+/// The membership in a consumer group or share group. Dropping it leaves the group.
 pub(crate) struct GroupMember {
     pub group: Arc<str>,
     pub id: StrBytes,

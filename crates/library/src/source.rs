@@ -70,7 +70,7 @@ pub(crate) enum FetchedPart {
     Failed(Error),
 }
 
-/// See the module.
+/// Finds topics, offsets and records at a broker, or in a bucket that is open read-only.
 pub(crate) struct RecordSource {
     pub link: Link,
     pub isolation: IsolationLevel,

@@ -33,7 +33,7 @@ pub(super) enum LogRequest {
     Close(oneshot::Sender<()>),
 }
 
-/// See the module.
+/// Writes queued entries to the bucket as pieces.
 pub(super) struct Appender {
     tenure: Tenure,
     writer: LineWriter,

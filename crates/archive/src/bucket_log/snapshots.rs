@@ -20,7 +20,7 @@ use crate::limits::{
 };
 use crate::{ArchiveError, ArchiveListing, LineWriter, LogTail};
 
-/// See the module.
+/// Writes the snapshots of an owner, and deletes what they replace.
 pub(super) struct SnapshotKeeper {
     writer: LineWriter,
     log: BucketLog,

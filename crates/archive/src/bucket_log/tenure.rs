@@ -26,7 +26,7 @@ struct OwnerLease {
     length: Duration,
 }
 
-/// See the module.
+/// The claim of an owner, with its lease.
 #[derive(Debug)]
 pub(super) struct Tenure {
     pub parts: OwnerParts,

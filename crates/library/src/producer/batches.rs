@@ -24,7 +24,7 @@ pub(super) struct OutgoingBatch {
     pub bytes: Bytes,
 }
 
-/// See the module.
+/// The records of one send, with the positions of those that are stored.
 pub(super) struct PendingRecords {
     topic: KnownTopic,
     records: Vec<Record>,

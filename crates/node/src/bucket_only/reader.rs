@@ -65,7 +65,7 @@ pub enum ReadOnlyFetch {
     Failed(ReadError),
 }
 
-/// See the module.
+/// A read-only view of the topics in a bucket.
 pub struct BucketReader {
     follower: tokio::sync::Mutex<FollowedArchive>,
     path: Mutex<Arc<ReadPath>>,
