@@ -23,6 +23,15 @@ class HostTest < Minitest::Test
     assert_equal "stored", @broker.reader("events", offset: position.offset).first.value
   end
 
+  def test_an_interrupt_behind_a_fetch_skips_no_record
+    @broker.producer { |producer| producer.produce("events", "first") }
+    interrupt = TracePoint.new(:return) { |at| raise Interrupt if at.method_id == :records && at.return_value.any? }
+    [@broker.reader("events"), @broker.consumer("readers", "events")].each do |handle|
+      assert_raises(Interrupt) { interrupt.enable { handle.poll } }
+      assert_equal ["first"], handle.poll(timeout: 60).map(&:value)
+    end
+  end
+
   def test_other_threads_run_during_a_poll_and_a_close_ends_it
     consumer = @broker.consumer("readers", "events")
     polled = Queue.new

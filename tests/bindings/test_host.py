@@ -48,6 +48,18 @@ def test_ctrl_c_cancels_a_call_and_frees_its_handle(ottla_broker):
     assert next(ottla_broker.reader("slow", offset=position.offset)).value == b"stored"
 
 
+def test_an_interrupt_behind_a_fetch_skips_no_record(ottla_broker, monkeypatch):
+    def interrupted(_):
+        raise KeyboardInterrupt
+
+    ottla_broker.producer().send("events", "first")
+    for handle in ottla_broker.reader("events"), ottla_broker.consumer("readers", "events"):
+        with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
+            patched.setattr(ottla._native, "bytes_of", interrupted)
+            handle.poll()
+        assert [record.value for record in handle.poll(SOON)] == [b"first"]
+
+
 def test_a_close_from_another_thread_ends_a_poll(ottla_broker):
     ottla_broker.create_topic("empty")
     consumer = ottla_broker.consumer("readers", "empty")

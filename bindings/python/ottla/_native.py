@@ -91,13 +91,23 @@ def call(name: str, read: Callable[[CResult], T], *arguments: Argument) -> T:
             return read(pointer.contents)
         error = error_of(pointer.contents)
     except BaseException:
-        # The last wait may have made a handle that the caller never gets.
+        # The last wait may have made a handle, or read records, that the caller never gets.
         if pointer := library.ottla_wait(started, 0):
             library.ottla_release(pointer.contents.handle)
+            if name == "poll" and pointer.contents.count:
+                unread(arguments[0], pointer.contents)
         raise
     finally:
         library.ottla_release(started)
     raise error
+
+
+def unread(handle: Argument, polled: CResult) -> None:
+    """Lets the next poll return these records. A share group delivers them again when their lock expires."""
+    library.ottla_unread.restype = c_uint64
+    started = library.ottla_unread(c_argument(handle), polled.records, c_int64(polled.count))
+    library.ottla_wait(started, -1)
+    library.ottla_release(started)
 
 
 def error_of(result: CResult) -> OttlaError:

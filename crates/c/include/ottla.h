@@ -160,6 +160,9 @@ ottla_call ottla_share_consumer(ottla_handle instance, const char *group, const 
 /* The result has the next records of a reader or a consumer, or none after wait_ms. records_max is for a share consumer. */
 ottla_call ottla_poll(ottla_handle handle, int64_t wait_ms, int64_t records_max);
 
+/* Takes polled records back: a reader or consumer continues with the first of them in each partition. */
+ottla_call ottla_unread(ottla_handle handle, const ottla_record *records, int64_t count);
+
 /* Lets a consumer continue from its committed offsets. */
 ottla_call ottla_rewind(ottla_handle consumer);
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_library::{Result, StoredRecord, Verdict};
+use ottla_library::{Position, Result, StoredRecord, Verdict};
 use tokio::sync::Mutex as CallLock;
 
 use crate::call::start;
@@ -143,6 +143,26 @@ async fn poll(target: HandleTarget, wait: Duration, records_max: u32) -> Result<
         }
         _ => Err(wrong_handle("a reader or a consumer")),
     }
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ottla_unread(handle: u64, records: CRecords, count: i64) -> u64 {
+    start(|table| {
+        let target = table.target(handle)?;
+        let records = records.positions(count)?;
+        Ok(async move { unread(target, records).await.map(nothing) })
+    })
+}
+
+async fn unread(target: HandleTarget, records: Vec<Position>) -> Result<()> {
+    match target {
+        HandleTarget::Reader(reader) => reader.lock().await.unread(records),
+        HandleTarget::Consumer(consumer) => {
+            consumer.lock().await.as_mut().ok_or_else(closed)?.unread(records);
+        }
+        _ => return Err(wrong_handle("a reader or a consumer")),
+    }
+    Ok(())
 }
 
 #[unsafe(no_mangle)]

@@ -161,7 +161,19 @@ impl Producer {
     }
 }
 
+impl Reader {
+    /// See [`crate::Reader::unread`].
+    pub fn unread(&mut self, records: impl IntoIterator<Item = Position>) {
+        self.0.unread(records);
+    }
+}
+
 impl Consumer {
+    /// See [`crate::Consumer::unread`].
+    pub fn unread(&mut self, records: impl IntoIterator<Item = Position>) {
+        self.0.unread(records);
+    }
+
     /// See [`crate::Consumer::rewind`].
     pub fn rewind(&mut self) {
         self.0.rewind();

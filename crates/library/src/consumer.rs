@@ -25,7 +25,7 @@ use crate::limits::PAUSE_MAX;
 use crate::link::{Link, LinkTarget, Retries, by_topic};
 use crate::member::{GroupMember, MemberKind};
 use crate::options::{ReadOptions, Start};
-use crate::record::{PartitionKey, StoredRecord};
+use crate::record::{PartitionKey, Position, StoredRecord};
 
 const OFFSET_COMMIT_VERSION: i16 = 9;
 const OFFSET_FETCH_VERSION: i16 = 8;
@@ -128,6 +128,11 @@ impl Consumer {
     pub fn rewind(&mut self) {
         self.cursor.positions.clear();
         self.note_commit();
+    }
+
+    /// Takes records back: the next poll begins with the first of them in each partition, and no commit covers them before.
+    pub fn unread(&mut self, records: impl IntoIterator<Item = Position>) {
+        self.cursor.unread(records);
     }
 
     /// Leaves the group, without a commit. Dropping it does so in the background.

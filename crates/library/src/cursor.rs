@@ -16,10 +16,10 @@ use crate::instance::Instance;
 use crate::limits::{PAUSE_MAX, PAUSE_MIN, TIME_MAX};
 use crate::link::{Link, LinkTarget};
 use crate::options::{ReadOptions, Start};
-use crate::record::{PartitionKey, RecordDecoder, StoredRecord};
+use crate::record::{PartitionKey, Position, RecordDecoder, StoredRecord};
 use crate::source::{FetchedPart, RecordSource};
 
-/// See the module.
+/// The read positions in a set of partitions.
 pub(crate) struct Cursor {
     pub source: RecordSource,
     /// The next offset of each partition.
@@ -64,6 +64,20 @@ impl Cursor {
             offsets = found.into_iter().zip(offsets).map(|(found, end)| found.or(end)).collect();
         }
         Ok(offsets.into_iter().map(Option::unwrap_or_default).collect())
+    }
+
+    /// Moves positions back to these records. Other partitions than its own are ignored.
+    pub fn unread(&mut self, records: impl IntoIterator<Item = Position>) {
+        let mut first: BTreeMap<(Arc<str>, i32), i64> = BTreeMap::new();
+        for Position { topic, partition, offset } in records {
+            let lowest = first.entry((topic, partition)).or_insert(offset);
+            *lowest = offset.min(*lowest);
+        }
+        for (key, position) in &mut self.positions {
+            if let Some(offset) = first.get(&(Arc::clone(&key.topic), key.index)) {
+                *position = (*offset).max(0).min(*position);
+            }
+        }
     }
 
     /// Fetches once. A step that fails or is cancelled skips no record. Deleted records are passed.

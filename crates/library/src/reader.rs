@@ -9,7 +9,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::handle::Ottla;
 use crate::limits::PARTITIONS_INTERVAL;
 use crate::options::{ReadOptions, Start};
-use crate::record::StoredRecord;
+use crate::record::{Position, StoredRecord};
 use crate::source::KnownTopic;
 
 /// Reads a topic from a start on, and follows its end. Records that retention deletes before they are read are passed.
@@ -67,6 +67,11 @@ impl Reader {
                 }
             })
             .await
+    }
+
+    /// Takes records back: the next poll begins with the first of them in each partition.
+    pub fn unread(&mut self, records: impl IntoIterator<Item = Position>) {
+        self.cursor.unread(records);
     }
 
     async fn step(&mut self, mut deadline: Instant) -> Result<Vec<StoredRecord>> {

@@ -33,6 +33,7 @@ module Ottla
       consumer: %i[number text texts texts],
       share_consumer: %i[number text texts],
       poll: %i[number number number],
+      unread: %i[number number number],
       rewind: %i[number],
       acknowledge: %i[number records number number],
       inject: %i[number texts],
@@ -120,6 +121,8 @@ module Ottla
         raise ERRORS.fetch(@error - 1, Error).new(terminated(@message), kafka_code: @kafka_code.nonzero?, stored:)
       end
 
+      def record_array = [@records, @count]
+
       def description = @description.map { |address| terminated(address) }
 
       def topics = rows(@topics, @count, 3).to_h { |data, length, partitions| [text(data, length), partitions] }
@@ -167,7 +170,7 @@ module Ottla
         is_delivered = true
         value
       ensure
-        Thread.handle_interrupt(Object => :never) { finish(started, is_delivered) } if started
+        Thread.handle_interrupt(Object => :never) { finish(started, is_delivered, name == :poll && values.first) } if started
       end
 
       # An option whose value is nil is left out.
@@ -188,10 +191,17 @@ module Ottla
         arguments.free
       end
 
-      # The last wait of an interrupted call may have made a handle that the caller never gets.
-      def finish(started, is_delivered)
+      # The last wait of an interrupted call may have made a handle, or read records, that the caller never gets.
+      # A share group delivers those again when their lock expires.
+      def finish(started, is_delivered, polled_handle)
         address = is_delivered ? 0 : WAIT.call(started, 0)
-        RELEASE.call(Result.new(address).handle) unless address.zero?
+        result = Result.new(address) unless address.zero?
+        RELEASE.call(result.handle) if result
+        if result && polled_handle
+          unread = start(:unread, [polled_handle, *result.record_array])
+          WAIT.call(unread, -1)
+          RELEASE.call(unread)
+        end
         RELEASE.call(started)
       end
     end
