@@ -4,6 +4,8 @@
 //! Every entry creates a topic. Each state that is read must have all topics that were acknowledged before the read
 //! began, and two states at one index must be equal.
 
+mod short_runs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
