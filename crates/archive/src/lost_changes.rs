@@ -83,6 +83,7 @@ impl LostChange {
             Kind::DeleteTopic => &[Self::DeletedTopics],
             Kind::DeleteOffsets | Kind::DeleteGroup => &[Self::DeletedGroups],
             Kind::ChangeTopicConfigs | Kind::ChangeEntityConfigs | Kind::ChangeJob => &[Self::Configs],
+            Kind::ChangeMirror => &[Self::GroupOffsets, Self::Configs],
             Kind::ChangeSecurity => &[Self::Security],
             Kind::ChangeDocuments => &[Self::Schemas],
             Kind::RaiseFeatureLevel => &[Self::FeatureLevel],
@@ -106,6 +107,7 @@ impl LostChange {
             | Kind::FromBroker
             // The cluster repeats this bookkeeping by itself.
             | Kind::CommitMove
+            | Kind::AppendCopies
             | Kind::ConfirmCondemned
             | Kind::ForgetObjects
             | Kind::ReportJob

@@ -47,6 +47,7 @@ mod inspection;
 mod jobs;
 mod lost_records;
 mod merge;
+mod mirrors;
 pub mod names;
 mod objects;
 mod offsets_topic;
@@ -86,6 +87,7 @@ pub use merge::{
     PartitionCleanup, PlanMerge, PlannedCompaction, PlannedExtent, PlannedTransactions,
     PurgeBacklog, PurgeProgress, TopicLayout,
 };
+pub use mirrors::{COPIED_OFFSET_EPOCH, LINK_JOB_KIND, LinkHealth, MirrorConfigs, MirrorPosition};
 pub use objects::ObjectCommits;
 pub use offsets_topic::{
     OFFSETS_PER_MS, OFFSETS_TOPIC_ID, OFFSETS_TOPIC_PARTITIONS, OFFSETS_TOPIC_READS_MAX,

@@ -18,9 +18,9 @@ use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
     DocumentRead, DueLetters, ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease,
     InlinePage, JobStatus, JobSummary, KnownObject, MergeAssignment, MergeCursors, MergeOverview,
-    MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets,
-    OpenRange, PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog,
-    PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
+    MergePlan, MergeStep, MirrorPosition, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
+    OldOffsets, OpenRange, PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus,
+    PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
     SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription,
     TransactionSummary,
 };
@@ -338,6 +338,9 @@ queries! {
 
     /// A page of documents.
     63 Documents(reads: Vec<DocumentRead>) as documents -> Documents;
+
+    /// The end of each partition of these topics.
+    64 MirrorPositions(topics: Vec<TopicId>) as mirror_positions -> MirrorPositions;
 }
 
 wire_replies! {
@@ -450,4 +453,6 @@ wire_replies! {
     52 InlineRate(rate: u64);
     /// To [`Query::Documents`].
     53 Documents(page: DocumentPage);
+    /// To [`Query::MirrorPositions`].
+    54 MirrorPositions(positions: Vec<MirrorPosition>);
 }

@@ -84,14 +84,16 @@ fn security_index(state: &State) -> Result<(), Violation> {
 }
 
 /// I-TXN: the records behind a last stable offset belong to an open transaction, which has a deadline and ends with a
-/// marker in their partition.
+/// marker in their partition. In a mirrored topic, the source has that transaction.
 pub fn transactions(state: &State) -> Result<(), Violation> {
     if !state.transactions.is_indexed() {
         return violated("I-TXN", "the indexes differ from those of the entries".to_owned());
     }
     for (id, partition) in state.topics.partitions() {
         for (producer, first) in partition.ranges.open() {
-            if !state.transactions.has_partition(producer, id) || first >= partition.next_offset {
+            let can_end = state.transactions.has_partition(producer, id)
+                || state.topic_info(id.topic).is_some_and(|topic| topic.settings.is_mirrored);
+            if !can_end || first >= partition.next_offset {
                 return violated(
                     "I-TXN",
                     format!("{id}: the range of {producer} at {first} hangs"),

@@ -17,7 +17,8 @@ use ottla_model::{LEADER_EPOCH, LeaderEpoch};
 
 use super::State;
 use crate::semantics::{
-    LEADER_EPOCH_MAX, LEADER_EPOCH_STEP, LEADER_EPOCHS_FROM, LEADER_MOVES_SKIPPED,
+    FOLLOWED_EPOCH_MAX, LEADER_EPOCH_MAX, LEADER_EPOCH_STEP, LEADER_EPOCHS_FROM,
+    LEADER_MOVES_SKIPPED,
 };
 use crate::view_changes::ViewChanges;
 
@@ -45,7 +46,17 @@ impl State {
     /// Raises the epoch, and notifies watchers. The last change of its command.
     pub(crate) fn move_leaders(&mut self, changes: &mut ViewChanges) {
         if self.feature_level() >= LEADER_EPOCHS_FROM {
-            self.leader_moves.count(&mut self.tracker);
+            self.leader_moves.count(1, &mut self.tracker);
+            changes.push(Change::LeaderEpoch(self.leader_epoch()));
+        }
+    }
+
+    /// Raises the epoch to that of another cluster, up to [`FOLLOWED_EPOCH_MAX`].
+    pub(crate) fn follow_epoch(&mut self, epoch: LeaderEpoch, changes: &mut ViewChanges) {
+        let rise = i64::from(epoch.0.min(FOLLOWED_EPOCH_MAX)) - i64::from(self.leader_epoch().0);
+        if rise > 0 {
+            let moves = rise.unsigned_abs().div_ceil(LEADER_EPOCH_STEP);
+            self.leader_moves.count(moves, &mut self.tracker);
             changes.push(Change::LeaderEpoch(self.leader_epoch()));
         }
     }

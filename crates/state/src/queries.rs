@@ -65,6 +65,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::SurveyTopics(..)
             | Query::SurveyGroups(..)
             | Query::CrowdedTables
+            | Query::MirrorPositions(_)
             | Query::ShareProgress(..)
     )
 }
@@ -157,6 +158,9 @@ impl State {
             }
             Query::Lease(job) => QueryResult::Lease(self.lease(*job)),
             Query::Documents(reads) => QueryResult::Documents(self.document_page(reads)),
+            Query::MirrorPositions(topics) => {
+                QueryResult::MirrorPositions(self.mirror_positions(topics))
+            }
             Query::Jobs => QueryResult::Jobs(self.job_summaries()),
             Query::Job(job) => QueryResult::Job(self.job_status(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),

@@ -158,6 +158,9 @@ pub const LEADER_MOVES_SKIPPED: u64 = 1 << 18;
 /// reaches it after 17 years.
 pub const LEADER_EPOCH_MAX: i32 = i32::MAX - 6;
 
+/// The highest leader epoch that a link takes from its source. The other half of the epochs stays for this cluster.
+pub const FOLLOWED_EPOCH_MAX: i32 = 1 << 30;
+
 /// The topic config with the assignment of a cluster below feature level 9. Its change moves leaders.
 pub const REPLICAS_CONFIG: &str = "ottla.replicas";
 

@@ -121,6 +121,13 @@ impl State {
                 if is_undecided { ObjectStanding::Undecided } else { ObjectStanding::Orphan }
             }
             Some(outputs) if outputs.earlier.contains(&nonce) => ObjectStanding::Orphan,
+            // Its job was deleted with the nonces. After a loss, it could be a job of the lost time.
+            None if job.is_stored()
+                && job < JobId::stored_at(self.applied)
+                && self.accepted_losses() == 0 =>
+            {
+                ObjectStanding::Orphan
+            }
             _ => ObjectStanding::Foreign,
         }
     }

@@ -47,7 +47,10 @@ impl State {
 
     /// The open transactions with records in a partition, the oldest first.
     pub fn open_ranges(&self, partition: PartitionId) -> Vec<OpenRange> {
-        let open = self.topics.partition(partition).into_iter().flat_map(|p| p.ranges.open());
+        // The producer ids in a mirrored topic are those of its source.
+        let is_own = self.topic_info(partition.topic).is_some_and(|one| !one.settings.is_mirrored);
+        let stored = self.topics.partition(partition).filter(|_| is_own);
+        let open = stored.into_iter().flat_map(|p| p.ranges.open());
         open.filter_map(|(producer, first)| {
             Some(OpenRange { transaction: self.transactions.of_producer(producer)?.open()?, first })
         })

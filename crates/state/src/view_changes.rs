@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_control_api::PartitionBounds;
 use ottla_control_api::view::{Change, Extent, ExtentBytes, MovedCursor, ObjectRange, ObjectRef};
 use ottla_format::state::{ExtentEntry, ExtentLocation};
-use ottla_model::{GroupId, ObjectId, PartitionId};
+use ottla_model::{GroupId, ObjectId, PartitionId, TopicId};
 
 use super::assertions::assert_invariant;
 
@@ -45,6 +45,12 @@ impl ViewChanges {
             format!("{partition} is shown with {bounds:?} and {extents:?}")
         });
         self.partitions.push((partition, bounds, extents));
+    }
+
+    /// Drops the changes of a topic's partitions, because the same command deletes it.
+    pub(super) fn forget_partitions_of(&mut self, topic: TopicId) {
+        self.list.retain(|change| change.partition().is_none_or(|one| one.topic != topic));
+        self.partitions.retain(|(partition, ..)| partition.topic != topic);
     }
 
     /// All changes; those of partitions are in order of partition.

@@ -7,6 +7,7 @@ use ottla_format::wire_value::wire_enum;
 use ottla_model::TimestampType;
 
 use super::{HOLD_MAX, LINGER, SCHEMA_VALIDATION, SchemaValidation, WRITE_CLASS, WriteClass, find};
+use crate::MirrorConfigs;
 
 /// The values of a topic's configs, Kafka's defaults included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct TopicSettings {
     pub codec: Option<TopicCodec>,
     /// They apply if `cleanup.policy` includes `compact`.
     pub compaction: CompactionSettings,
+    /// Whether only a link appends to it.
+    pub is_mirrored: bool,
 }
 
 /// The configs of key compaction.
@@ -125,6 +128,7 @@ impl TopicSettings {
             write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),
             schema_validation: SchemaValidation::parse(text(SCHEMA_VALIDATION)),
             is_deletable,
+            is_mirrored: set(MirrorConfigs::LINK).is_some(),
             retention: Some(retention).filter(|_| is_limited && is_deletable),
             segment_ms: number("segment.ms"),
             segment_bytes: number("segment.bytes").unsigned_abs(),

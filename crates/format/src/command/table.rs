@@ -30,12 +30,13 @@ use super::{
     AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
     AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline,
     CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition,
-    CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
-    DeleteOffsets, DocumentChange, DocumentRefusal, EndSession, EndTransaction, ExpiredLocks,
-    Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange, JobRefusal, JobUpdate,
-    LeaseRefusal, LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup,
-    RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult,
-    SkippedSequences, StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
+    CopiedPartition, CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal,
+    DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal, EndSession, EndTransaction,
+    ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange, JobRefusal,
+    JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange, MirrorRefusal,
+    ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
+    SecurityChange, SecurityRefusal, ShareResult, SkippedSequences, StepTime, TextTooLong,
+    TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -298,6 +299,19 @@ commands! {
 
     /// Writes and removes documents, if others are unchanged.
     57 ChangeDocuments(change: DocumentChange) as change_documents -> DocumentsChanged, levels [15];
+
+    /// Appends the extents of an object to mirrored partitions, at the offsets of their source.
+    58 AppendCopies(append: AppendCopies {
+        /// The link.
+        job: JobId,
+        /// The object. It has no inputs.
+        output: CommitMerge,
+        /// The partitions of its extents, in order.
+        partitions: Vec<CopiedPartition>,
+    }) as append_copies -> CopiesAppended, levels [15];
+
+    /// Copies offsets of groups or the leader epoch, or begins or ends the mirroring of a topic.
+    59 ChangeMirror(change: MirrorChange) as change_mirror -> MirrorChanged, levels [15];
 }
 
 wire_replies! {
@@ -364,6 +378,10 @@ wire_replies! {
     29 JobReported(stored: Result<(), Fenced>);
     /// The documents have the new values.
     30 DocumentsChanged(changed: Result<(), DocumentRefusal>);
+    /// Whether this command has appended to all its partitions.
+    31 CopiesAppended(is_whole: Result<bool, Fenced>);
+    /// The change is in force.
+    32 MirrorChanged(changed: Result<(), MirrorRefusal>);
 }
 
 /// The replies that rows name.

@@ -70,7 +70,9 @@ impl State {
         const UNKNOWN: BatchOutcome = BatchOutcome::Refused(BatchRefusal::UnknownPartition);
         let Self { tracker, topics, producer_ids, transactions, .. } = self;
         let id = batch.partition;
-        let Some((topic, producer_expiry)) = topics.topic_mut(id.topic) else { return UNKNOWN };
+        let Some((topic, producer_expiry)) = topics.topic_for_producers(id.topic) else {
+            return UNKNOWN;
+        };
         let new_producers = producer_ids.new_producers(tracker.counters.next_producer_id);
         let terms = AppendTerms {
             partition: id,

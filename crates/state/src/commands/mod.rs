@@ -14,6 +14,7 @@
 //! | `jobs` | grant and release the lease of a background job; change stored jobs and their progress |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents, move inline ones |
+//! | `mirrors` | append copied records, copy offsets of groups; switch and reverse mirrored topics |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 //! | `transactions` | initialize and expire transactional ids; add to, end and abort transactions |
 //! | `share` | acquire, acknowledge and release records of share groups; plan dead letters |
@@ -24,6 +25,7 @@ mod documents;
 mod groups;
 mod inline;
 mod jobs;
+mod mirrors;
 mod objects;
 pub(super) mod partitions;
 mod producers;

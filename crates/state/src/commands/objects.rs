@@ -156,7 +156,9 @@ impl ObjectCommitter<'_> {
         outcomes: &mut Vec<BatchOutcome>,
     ) {
         const UNKNOWN: BatchOutcome = BatchOutcome::Refused(BatchRefusal::UnknownPartition);
-        let topic = batches.first().and_then(|first| self.topics.topic_mut(first.partition.topic));
+        let topic = batches
+            .first()
+            .and_then(|first| self.topics.topic_for_producers(first.partition.topic));
         let Some((topic, producer_expiry)) = topic else {
             outcomes.extend(batches.iter().map(|_| UNKNOWN));
             return;

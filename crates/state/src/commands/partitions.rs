@@ -177,13 +177,13 @@ impl State {
 }
 
 /// Counts extents that now refer to an object.
-fn refer(object: &mut ObjectEntry, placed: &[ExtentEntry]) {
+pub(super) fn refer(object: &mut ObjectEntry, placed: &[ExtentEntry]) {
     object.references += placed.len() as u32;
     object.live_bytes += placed.iter().map(ExtentEntry::length).sum::<u64>();
 }
 
 /// An extent of a merged object in the state.
-fn entry(merged: &MergedExtent, object: ObjectId) -> ExtentEntry {
+pub(super) fn entry(merged: &MergedExtent, object: ObjectId) -> ExtentEntry {
     let (position, length) = (merged.position, merged.length);
     ExtentEntry {
         base_offset: merged.base_offset,

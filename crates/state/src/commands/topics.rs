@@ -14,6 +14,7 @@ use ottla_model::{LeaderEpoch, TopicId};
 
 use crate::State;
 use crate::semantics::{ASSIGNED_REPLICAS_MAX, LONG_CONFIGS_FROM, PARTITIONS_MAX, REPLICAS_CONFIG};
+use crate::tables::released_extents::ReleasedExtents;
 use crate::view_changes::ViewChanges;
 
 impl State {
@@ -145,7 +146,7 @@ impl State {
         }
     }
 
-    fn replace_topic_info(&mut self, info: TopicInfo, changes: &mut ViewChanges) {
+    pub(super) fn replace_topic_info(&mut self, info: TopicInfo, changes: &mut ViewChanges) {
         let info = Arc::new(info);
         if info.id == OFFSETS_TOPIC_ID {
             self.offsets_topic.replace(Arc::clone(&info), &mut self.tracker);
@@ -158,22 +159,29 @@ impl State {
     /// Deletes a topic with everything that belongs to it: each extent releases its object, and
     /// groups lose their offsets. Returns whether it existed.
     pub(super) fn delete_topic(&mut self, &topic: &TopicId, changes: &mut ViewChanges) -> bool {
-        if self.topics.get(topic).is_none() {
-            return false;
-        }
+        let released = self.remove_topic(topic, changes);
+        released.inspect(|released| self.objects.release(released, &mut self.tracker)).is_some()
+    }
+
+    /// The same without a change of the objects. Returns the extents that the topic had.
+    pub(super) fn remove_topic(
+        &mut self,
+        topic: TopicId,
+        changes: &mut ViewChanges,
+    ) -> Option<ReleasedExtents> {
+        self.topics.get(topic)?;
         // First, because tombstones need the topic's name.
         let removals = self.groups.topic_deleted(topic, &mut self.tracker);
         self.add_tombstones(removals);
-        let Some(released) = self.topics.delete(topic, &mut self.tracker) else { return false };
-        self.objects.release(&released, &mut self.tracker);
+        let released = self.topics.delete(topic, &mut self.tracker)?;
         self.compactions.topic_deleted(topic, &mut self.tracker);
         self.deliveries.topic_deleted(topic, &mut self.tracker);
         self.producer_ids.topic_deleted(&mut self.tracker);
         changes.push(Change::TopicDeleted(topic));
-        true
+        Some(released)
     }
 
-    fn has_room_for_partitions(&self, new: i32) -> bool {
+    pub(super) fn has_room_for_partitions(&self, new: i32) -> bool {
         self.topics.partition_count().saturating_add(new as usize) <= PARTITIONS_MAX
     }
 }

@@ -281,27 +281,30 @@ impl State {
         let epoch = ProducerEpoch(open.entry.epoch.0.saturating_add(bumps));
         let producer = ProducerIdAndEpoch { id: open.producer, epoch };
         let (partitions, offsets) = self.transactions.take_content(producer.id, &mut self.tracker);
-        let stamps = self.entity_configs.has_log_append_time();
-        for id in partitions {
-            // A deleted topic needs no marker.
-            let Some((topic, _)) = self.topics.topic_mut(id.topic) else { continue };
-            let stamps = topic.has_log_append_time().unwrap_or(stamps);
-            let Some(partition) = topic.partition_mut(id.index) else { continue };
-            let aborted =
-                partition.append_marker(id, (producer, commits), stamps, &mut self.tracker);
-            if let Some(range) = aborted {
-                changes.push(Change::Aborted { partition: id, range });
-            }
-            let marker = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));
-            changes.push_extents(
-                id,
-                partition.bounds(),
-                marker.map(Arc::new).into_iter().collect(),
-            );
-        }
+        partitions.into_iter().for_each(|id| self.write_marker(id, producer, commits, changes));
         if commits {
             offsets.chunk_by(|a, b| a.group == b.group).for_each(|same| self.apply_offsets(same));
         }
+    }
+
+    /// Appends a marker. A deleted topic needs none, and a mirrored one has no record of the transaction.
+    pub(super) fn write_marker(
+        &mut self,
+        id: PartitionId,
+        producer: ProducerIdAndEpoch,
+        commits: bool,
+        changes: &mut ViewChanges,
+    ) {
+        let Some((topic, _)) = self.topics.topic_for_producers(id.topic) else { return };
+        let stamps = topic.has_log_append_time();
+        let stamps = stamps.unwrap_or_else(|| self.entity_configs.has_log_append_time());
+        let Some(partition) = topic.partition_mut(id.index) else { return };
+        let aborted = partition.append_marker(id, (producer, commits), stamps, &mut self.tracker);
+        if let Some(range) = aborted {
+            changes.push(Change::Aborted { partition: id, range });
+        }
+        let marker = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));
+        changes.push_extents(id, partition.bounds(), marker.map(Arc::new).into_iter().collect());
     }
 
     /// Stores the offsets that a committed transaction has for one group.

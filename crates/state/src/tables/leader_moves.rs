@@ -16,8 +16,8 @@ impl LeaderMoves {
         self.0
     }
 
-    pub(crate) fn count(&mut self, tracker: &mut ChangeTracker) {
-        let moves = LeaderMovesEntry(self.0.map_or(0, |moves| moves.0).saturating_add(1));
+    pub(crate) fn count(&mut self, added: u64, tracker: &mut ChangeTracker) {
+        let moves = LeaderMovesEntry(self.0.map_or(0, |moves| moves.0).saturating_add(added));
         tracker.replaced(StateKey::LeaderMoves, self.0.replace(moves).as_ref(), &moves);
     }
 }

@@ -6,6 +6,7 @@
 
 pub mod brokers;
 pub mod compactions;
+mod copied_extents;
 pub mod deliveries;
 pub mod departures;
 pub mod documents;

@@ -354,7 +354,12 @@ impl Partition {
     }
 
     /// Adjusts the digest when the partition's own entry is not what it was before.
-    fn record_entry(&self, id: PartitionId, before: PartitionEntry, tracker: &mut ChangeTracker) {
+    pub(super) fn record_entry(
+        &self,
+        id: PartitionId,
+        before: PartitionEntry,
+        tracker: &mut ChangeTracker,
+    ) {
         let after = self.entry();
         if after != before {
             let key = StateKey::Partition(id);
@@ -366,7 +371,7 @@ impl Partition {
     /// I-DENSE at both ends: the extents begin at the log start or before it, and reach to the next
     /// offset. [`Extents`] asserts that they follow each other. The first extent itself is not read:
     /// each append would wait for its memory.
-    fn assert_dense(&self, id: PartitionId) {
+    pub(super) fn assert_dense(&self, id: PartitionId) {
         let (first, last) = (self.extents.first_offset(), self.extents.last());
         let is_dense = match (first, last) {
             (Some(first), Some(last)) => {
@@ -391,7 +396,7 @@ impl Partition {
 
     /// Appends an extent, if there is one. The caller has moved the next offset and marked the
     /// partition.
-    fn push_extent(
+    pub(super) fn push_extent(
         &mut self,
         id: PartitionId,
         extent: Option<ExtentEntry>,

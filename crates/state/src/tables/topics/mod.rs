@@ -193,6 +193,14 @@ impl Topics {
         Some((topic, &mut self.producer_expiry))
     }
 
+    /// The same unless it is mirrored. A producer then retries, and a broker tells it the reason.
+    pub(crate) fn topic_for_producers(
+        &mut self,
+        topic: TopicId,
+    ) -> Option<(&mut Topic, &mut ProducerExpiryIndex)> {
+        self.topic_mut(topic).filter(|(topic, _)| !topic.info.settings.is_mirrored)
+    }
+
     pub(crate) fn partition_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
         self.topic_mut(id.topic)?.0.partition_mut(id.index)
     }
