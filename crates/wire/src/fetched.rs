@@ -135,6 +135,18 @@ pub fn plain_record(key: Option<Bytes>, value: Bytes, timestamp: i64) -> Record 
     }
 }
 
+/// Whether the marker with this header and these records commits. `None`: the batch is no marker of a transaction.
+pub fn marker_commits(header: &BatchHeader, mut records: &[u8]) -> Option<bool> {
+    if !header.is_control() || !header.is_transactional() {
+        return None;
+    }
+    // The key has a version and a type.
+    match record(nullable(&mut records)??, header, 0)?.key? {
+        [_, _, 0, kind @ (0 | 1), ..] => Some(*kind == 1),
+        _ => None,
+    }
+}
+
 /// The offset after a batch.
 pub fn end_of(header: &BatchHeader) -> i64 {
     header.base_offset.saturating_add(i64::from(header.last_offset_delta) + 1)

@@ -56,7 +56,7 @@ impl MergeLease {
 
     /// The present lease of a worker. `known` keeps the numbers of its objects, also while the lease is unusable: the
     /// same one can return, and a repeated number would overwrite a live object.
-    pub(super) fn of_run<'a>(run: &JobRun, known: &'a mut Option<Self>) -> Option<&'a mut Self> {
+    pub fn of_run<'a>(run: &JobRun, known: &'a mut Option<Self>) -> Option<&'a mut Self> {
         let present = Self::new(run.lease()?)?;
         known.take_if(|lease| lease.nonce != present.nonce);
         Some(known.get_or_insert(present))

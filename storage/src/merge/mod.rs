@@ -42,6 +42,7 @@
 
 mod batches;
 mod cleaner;
+mod copies;
 mod editor;
 mod held;
 mod input;
@@ -80,6 +81,7 @@ use tokio::task::JoinError;
 use crate::budget::MemoryScale;
 use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
+pub use copies::{CopyBuffer, CopyEnd};
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
 pub use mover::{move_all, move_job};

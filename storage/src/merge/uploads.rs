@@ -185,7 +185,7 @@ impl OutputUploads {
 }
 
 /// Uploads an object. Returns its commit, at level 0 and without inputs.
-async fn upload_output(
+pub(super) async fn upload_output(
     parts: &MergeParts,
     progress: &JobProgress,
     (MergeLease { job, epoch: lease, nonce, .. }, output): (MergeLease, JobOutput),
