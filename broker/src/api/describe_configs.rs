@@ -142,9 +142,12 @@ fn describe(
     reader: &ConfigReader<'_>,
     named: &DescribeConfigsResource,
 ) -> Result<Vec<DescribedConfig>, ServiceError> {
-    let all = reader.describe(resource(named))?;
+    let mut all = reader.describe(resource(named))?;
     // No list and an empty one both mean all of them.
     let wanted = named.configuration_keys.as_ref().filter(|names| !names.is_empty());
+    if wanted.is_some() {
+        all.extend(reader.describe_mirror(resource(named)));
+    }
     let is_wanted = |config: &DescribedConfig| {
         wanted.is_none_or(|names| names.iter().any(|name| &**name == config.name))
     };

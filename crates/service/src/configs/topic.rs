@@ -10,7 +10,7 @@ use ottla_control_api::topic_configs::{
     TopicDefaults, WRITE_CLASS, WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{CallErrorKind, retry};
+use ottla_control_api::{CallErrorKind, MirrorConfigs, retry};
 use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::limits::{CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX};
 use ottla_model::FeatureLevel;
@@ -81,6 +81,10 @@ impl TopicChange {
     pub fn checked(self, topic: &TopicInfo) -> Result<Self, ServiceError> {
         let refuse = |message| ServiceError::new(Kind::InvalidConfig, message);
         let Self { mut changes, expected } = self;
+        if let Some(name) = changes.keys().find(|name| MirrorConfigs::ALL.contains(&name.as_str()))
+        {
+            return Err(refuse(format!("only `ottla link` changes {name}")));
+        }
         let set =
             changes.iter().filter_map(|(name, value)| Some((&**name, Some(value.as_deref()?))));
         let checked = topic_configs::check(set).map_err(refuse)?;
@@ -168,6 +172,22 @@ pub fn describe(context: &Context, topic: &ClientTopic) -> Vec<DescribedConfig> 
         }
     });
     configs.collect()
+}
+
+/// The hidden configs of a topic that is or was mirrored.
+pub(crate) fn describe_mirror(topic: &TopicInfo) -> Vec<DescribedConfig> {
+    let described = |name: &'static str| {
+        Some(DescribedConfig {
+            name,
+            value: topic.configs.get(name)?.clone(),
+            source: SOURCE_TOPIC,
+            inherited: None,
+            name_of_brokers: None,
+            value_type: number_of(topic_configs::ConfigType::Text),
+            documentation: "Set by a link.",
+        })
+    };
+    MirrorConfigs::ALL.into_iter().filter_map(described).collect()
 }
 
 /// The name under which brokers have the default of a topic config.

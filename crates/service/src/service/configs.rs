@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
+use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{
@@ -98,6 +99,14 @@ pub struct ConfigReader<'a> {
 }
 
 impl ConfigReader<'_> {
+    /// The configs of a mirror that a topic has. Only a request that names them shows them.
+    pub fn describe_mirror(&self, resource: ConfigResource<'_>) -> Vec<DescribedConfig> {
+        let topic = (resource.kind == ResourceKind::TOPIC).then(|| {
+            self.resolver.quiet().legal_topic(AclOperation::DescribeConfigs, resource.name)
+        });
+        topic.into_iter().flatten().flat_map(|topic| topic::describe_mirror(&topic)).collect()
+    }
+
     /// All configs of a resource, also those that were never set.
     pub fn describe(
         &self,
@@ -282,7 +291,8 @@ impl Service {
                     return edits::topic_change(topic, configs)?.checked(topic);
                 }
                 // The assignment is no config: it stays, and is not shown any more.
-                let set = topic.configs.keys().filter(|config| *config != REPLICAS);
+                let is_kept = |name: &str| name == REPLICAS || MirrorConfigs::ALL.contains(&name);
+                let set = topic.configs.keys().filter(|config| !is_kept(config));
                 let changes = edits::replacement(set.cloned(), configs)?;
                 TopicChange { changes, ..TopicChange::default() }.checked(topic)
             };

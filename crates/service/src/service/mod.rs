@@ -37,6 +37,7 @@
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
 //! | `jobs` | creates, pauses, deletes and describes stored jobs |
+//! | `mirrors` | the operations of links on mirrored topics |
 //! | `documents` | transactions on the values that other crates keep in the state |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `surroundings` | settings, metrics, routes and the stop, for front ends |
@@ -62,6 +63,7 @@ mod group_configs;
 mod groups;
 mod jobs;
 mod metering;
+mod mirrors;
 mod offsets;
 mod overview;
 mod own_records;
@@ -99,6 +101,7 @@ pub use groups::{
     GroupOffsetsRequest, GroupOffsetsResult, GroupService, TopicOffsets,
 };
 pub use metering::QuotaUse;
+pub use mirrors::MirrorService;
 pub use offsets::{FoundOffset, OffsetTarget};
 pub use ottla_control_api::names::ClientTopic;
 pub use ottla_model::ClientName;

@@ -17,6 +17,7 @@ use crate::routing::departures::Departures;
 use crate::routing::libraries::FollowedRefusals;
 use crate::routing::route::LeaderHint;
 use crate::service::access::AnyTopicMemo;
+use crate::service::mirrors::refused_by_mirror;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, is_internal, partition_of};
 use crate::service::{Caller, ClientTopic, PartitionsOf, Service, TopicKey};
@@ -251,6 +252,9 @@ fn check_headers(
             }
             let (settings, topic) = topic.as_ref().map_err(|kind| *kind)?;
             let partition = partition_of(topic, index)?;
+            if settings.is_mirrored {
+                return Err(refused_by_mirror(topic).into());
+            }
             if let leader @ Some(_) = departures.and_then(|moved| moved.leader(topic, index)) {
                 return Err(BatchRejection { leader, ..Kind::WrongBroker.into() });
             }

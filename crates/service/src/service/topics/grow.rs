@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::limits;
 use crate::routing::placement::Placement;
 use crate::routing::placement::assignment::ANY_BROKER;
+use crate::service::mirrors::refused_by_mirror;
 use crate::service::resolver::check_changeable;
 use crate::service::{AclOperation, Caller, Service, TopicKey};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
@@ -96,6 +97,9 @@ fn check(
     let topic =
         service.resolver(caller).topic(AclOperation::Alter, TopicKey::Name(requested.name))?;
     check_changeable(&topic)?;
+    if topic.settings.is_mirrored {
+        return Err(refused_by_mirror(&topic));
+    }
     let (current, total) = (topic.partitions, requested.count);
     let refuse = |message: String| Err(ServiceError::new(Kind::InvalidPartitions, message));
     if total == current {
