@@ -91,7 +91,7 @@ fn bearer(token: &str) -> ClientCredentials {
     ClientCredentials::Bearer { token: token.trim().to_owned(), extensions: Vec::new() }
 }
 
-fn password_of(
+pub(super) fn password_of(
     user: &str,
     options: &ClientOptions,
     prompts: &dyn SecretPrompts,

@@ -8,6 +8,7 @@ mod file;
 mod keys;
 mod login;
 mod options;
+mod portable;
 mod registry;
 
 pub mod secrets;

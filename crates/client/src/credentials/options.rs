@@ -167,6 +167,10 @@ impl ClientOptions {
         self
     }
 
+    pub(super) fn values(&self) -> impl Iterator<Item = (ClientProperty, &str)> {
+        self.0.iter().map(|(key, value)| (*key, value.as_str()))
+    }
+
     /// Whether a value is a secret.
     pub fn has_secret(&self) -> bool {
         self.0.iter().any(|(key, value)| is_secret(*key, value))

@@ -28,11 +28,7 @@ pub struct TlsClient {
 impl TlsClient {
     /// Reads the certificates of the options. Those of a `node` stand in for missing ones.
     pub(super) fn new(options: &ClientOptions, node: Option<&Config>) -> Result<Self, Failure> {
-        let store = options.get(ClientProperty::TrustPassword);
-        let trust = StorePasswords { store, key: None };
-        let mut pem = identity(options)?;
-        pem.authorities =
-            file_or_value(options, [ClientProperty::Trust, ClientProperty::TrustPem], trust)?;
+        let mut pem = certificates_of(options)?;
         let own = node.and_then(|node| lend(node, &mut pem));
         let is_name_checked =
             options.named(ClientProperty::NameCheck, &["https", "none"])? != Some("none");
@@ -75,6 +71,16 @@ impl TlsClient {
         }
         Ok(secured.socket)
     }
+}
+
+/// The authorities, the certificate and the key of the options, decrypted.
+pub(super) fn certificates_of(options: &ClientOptions) -> Result<TlsPem, Failure> {
+    let store = options.get(ClientProperty::TrustPassword);
+    let trust = StorePasswords { store, key: None };
+    let mut pem = identity(options)?;
+    pem.authorities =
+        file_or_value(options, [ClientProperty::Trust, ClientProperty::TrustPem], trust)?;
+    Ok(pem)
 }
 
 /// The client's certificate and key.
