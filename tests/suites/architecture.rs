@@ -73,20 +73,24 @@ const MAY_USE: &[(&str, &str)] = &[
         "model env rpc control-api authorizer groups wire schemas service http-server registry",
     ),
     (
+        "links",
+        "model env format wire control-api authorizer jobs storage service schemas registry client",
+    ),
+    (
         "http",
         "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
-         groups schemas service http-server registry client",
+         groups schemas service http-server registry client links",
     ),
     (
         "node",
         "model env telemetry config format object-io rpc control-api control-plane format-1 \
          storage broker http tls sasl authorizer monitor groups service jobs test-kit client \
-         http-server registry rest",
+         http-server registry rest links",
     ),
     (
         "operations",
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         node monitor archive service client sasl authorizer test-kit tls schemas",
+         node monitor archive service client sasl authorizer test-kit tls schemas links",
     ),
     ("library", "model env config wire object-io archive storage service broker client node"),
     ("c", "library"),
@@ -97,7 +101,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "sim",
         "model env telemetry config format wire object-io sasl control-api storage \
          control-plane broker node operations simulated-system test-kit archive groups \
-         service schemas registry",
+         service schemas registry links",
     ),
 ];
 
@@ -114,6 +118,7 @@ const OWNERS: &[(&str, &[&str])] = &[
             "ottla",
             "ottla-client",
             "ottla-library",
+            "ottla-links",
             "ottla-node",
             "ottla-service",
             "ottla-operations",

@@ -1,12 +1,14 @@
-//! The background jobs of a compactor.
+//! The background jobs of a compactor, and the links of a broker.
 
 use std::sync::{Arc, Weak};
 
 use futures_util::future::select_all;
 use ottla_broker::{Broker, BrokerStartError};
+use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_env::StoppableTask;
 use ottla_jobs::{JobHost, JobKind};
+use ottla_links::{LinkSecret, link_job};
 use ottla_model::{BrokerProfile, JobId};
 use ottla_object_io::Store;
 use ottla_service::{JobSession, Service};
@@ -28,6 +30,8 @@ pub struct JobOptions {
     pub sweep: SweepOptions,
     /// The kinds of stored jobs that the node runs. Without any, it does not look for such jobs.
     pub stored_kinds: Vec<StoredKind>,
+    /// Encrypts the credentials of links.
+    pub link_secret: LinkSecret,
 }
 
 /// Makes a kind of stored jobs; `None` when the node lacks a part that the kind needs.
@@ -40,6 +44,16 @@ pub struct JobSurroundings {
     pub store: Arc<dyn Store>,
     /// The operations of the node's broker; `None` without that role.
     pub service: Option<Weak<Service>>,
+    /// The parts that write merged objects.
+    pub merge: MergeParts,
+    /// Decrypts the credentials of links.
+    pub link_secret: LinkSecret,
+}
+
+/// The job of links, which every broker runs.
+pub fn link_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
+    let JobSurroundings { service, merge, link_secret, .. } = surroundings.clone();
+    Some(link_job(service?, merge, link_secret))
 }
 
 /// The running jobs.
@@ -71,13 +85,20 @@ impl NodeJobs {
             metrics: Arc::clone(metrics),
         };
         let (merge, sweep) = job_parts(context, rpc, &store, &control);
-        let mut tasks = vec![
-            host.start(JobId::MOVE, move_job(merge.clone(), Arc::clone(&control) as Arc<_>)),
-            host.start(JobId::MERGE, merge_job(merge, options.jobs.merge)),
-            host.start(JobId::SWEEP, sweep_job(sweep, options.jobs.sweep)),
-        ];
-        let surroundings =
-            JobSurroundings { store, service: broker.map(|broker| broker.weak_service()) };
+        let mut tasks = Vec::new();
+        if options.cluster.roles.has(Role::Compactor) {
+            tasks.extend([
+                host.start(JobId::MOVE, move_job(merge.clone(), Arc::clone(&control) as Arc<_>)),
+                host.start(JobId::MERGE, merge_job(merge.clone(), options.jobs.merge)),
+                host.start(JobId::SWEEP, sweep_job(sweep, options.jobs.sweep)),
+            ]);
+        }
+        let surroundings = JobSurroundings {
+            store,
+            service: broker.map(|broker| broker.weak_service()),
+            merge,
+            link_secret: options.jobs.link_secret.clone(),
+        };
         let kinds: Vec<JobKind> =
             options.jobs.stored_kinds.iter().filter_map(|kind| kind(&surroundings)).collect();
         if !kinds.is_empty() {
@@ -88,7 +109,8 @@ impl NodeJobs {
 
     /// Waits until the session or a supervisor ends by itself.
     pub async fn ended(&self) -> NodeEnd {
-        let failed = select_all(self.tasks.iter().map(|task| Box::pin(task.failed())));
+        let failures = || select_all(self.tasks.iter().map(|task| Box::pin(task.failed())));
+        let failed = if_some((!self.tasks.is_empty()).then(failures));
         tokio::select! {
             biased;
             end = if_some(self.session.as_ref().map(JobSession::ended)) => NodeEnd::Broker(end),

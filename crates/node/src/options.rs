@@ -7,6 +7,7 @@ use ottla_config::Config;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_format::limits::AZ_BYTES_MAX;
 use ottla_groups::{ConsumerGroupOptions, GroupOptions};
+use ottla_links::LinkSecret;
 use ottla_model::{AppliedIndex, Az};
 use ottla_object_io::{
     Encryption, S3Credentials, S3Options, Store, StoreOptions, StoreUrl, check_endpoint,
@@ -18,7 +19,7 @@ use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;
 
 use crate::cluster_options::ClusterOptions;
-use crate::jobs::JobOptions;
+use crate::jobs::{JobOptions, link_kind};
 use crate::listener_options::listeners;
 use crate::operator_options::OperatorOptions;
 use crate::options_error::{OptionsError, require};
@@ -127,7 +128,8 @@ impl NodeOptions {
             jobs: JobOptions {
                 merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
                 sweep: sweep_options(config),
-                stored_kinds: Vec::new(),
+                stored_kinds: vec![link_kind],
+                link_secret: link_secret(config),
             },
             controller: config.controller.clone(),
             bounds: ControllerBounds {
@@ -292,6 +294,11 @@ fn group_options(config: &Config) -> Result<GroupOptions, OptionsError> {
         },
         members_max: usize::from(config.groups.members_max),
     })
+}
+
+fn link_secret(config: &Config) -> LinkSecret {
+    let secret = config.security.link_secret.as_ref().or(config.security.token_secret.as_ref());
+    LinkSecret::new(secret.map(|secret| secret.reveal()))
 }
 
 #[cfg(test)]

@@ -39,6 +39,10 @@ section! {
         /// `bootstrap_password`, and without that there are no delegation tokens. When set, it also
         /// keys the decoy salts that hide which users exist. Use a long random text.
         token_secret: Option<Secret> = "";
+        /// Secret with which links encrypt the credentials of their sources. It must be the same on all
+        /// brokers. After a change, create the links again. Not set: `token_secret`, and without that a
+        /// link can have no password or key. Use a long random text.
+        link_secret: Option<Secret> = "";
         /// Time beyond which a delegation token cannot be renewed
         /// (`delegation.token.max.lifetime.ms`).
         token_lifetime_max: Duration = "7d", range "1s" to "3650d";

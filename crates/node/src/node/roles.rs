@@ -191,7 +191,7 @@ impl Node {
             self.http.start(registry, &self.security)?;
         }
         self.reporting = start_reporting(context, &self.rpc, own);
-        if context.options.cluster.roles.has(Role::Compactor) {
+        if context.options.cluster.roles.has(Role::Compactor) || self.broker.is_some() {
             let jobs = NodeJobs::start(context, &self.rpc, self.broker.as_ref(), store, control);
             self.jobs = Some(jobs.await?);
         }

@@ -13,5 +13,13 @@ group! {
         /// Failures of background jobs, by reason: error (a step failed, and is retried), stall (a
         /// worker made no progress, and was replaced), panic (it failed with an internal error).
         failures: CounterVec<2> = "ottla_job_failures_total", labels ["kind", "reason"];
+        /// Offsets that a link has not copied, as of its worker's last report. Only the leader reports links.
+        link_lag: GaugeVec<1> = "ottla_link_lag_records", labels ["link"];
+        /// The time for which the oldest of them has been known, or for which the link has not reached its source.
+        link_lag_seconds: GaugeVec<1> = "ottla_link_lag_seconds", labels ["link"];
+        /// 1 while a link is paused, else 0.
+        link_paused: GaugeVec<1> = "ottla_link_paused", labels ["link"];
+        /// The errors, stopped topics and other problems of a link.
+        link_problems: GaugeVec<1> = "ottla_link_problems", labels ["link"];
     }
 }

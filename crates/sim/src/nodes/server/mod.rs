@@ -165,6 +165,8 @@ impl Server {
         if shared.rule_defect == Some(RuleDefect::BalancerIgnored) {
             options.broker.listeners.iter_mut().for_each(|listener| listener.is_balanced = false);
         }
+        // The scenarios that need them add them.
+        options.jobs.stored_kinds.clear();
         options.controller.snapshot_entries = place.snapshot_entries;
         options.bounds.archive_tail_pieces_max = place.archive_tail_pieces_max;
         let bare =

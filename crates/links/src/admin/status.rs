@@ -1,0 +1,238 @@
+//! The list of links, and the status of one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{LinkHealth, MirrorConfigs};
+use ottla_model::{AclOperation, TimestampMs};
+use ottla_service::{Caller, MirrorService};
+use ottla_wire::batch;
+use tokio::time::timeout;
+
+use super::{FoundLink, Links, belongs_to, distance, find, topics_of};
+use crate::error::{LinkError, LinkResult};
+use crate::inventory::{LinkInventory, TopicRelation, conflict};
+use crate::limits::{AGED_PARTITIONS_MAX, STATUS_TIME_MAX};
+use crate::reports::{LinkState, LinkStatus, LinkSummary, LinkedTopic, LinkedTopicState};
+use crate::settings::StoredLink;
+use crate::source::{EARLIEST, LATEST, SourceCluster, SourceFetch, SourcePartition};
+
+/// The distance of a link from its source at this moment.
+#[derive(Default)]
+pub struct MeasuredLag {
+    /// By the name here.
+    pub topics: BTreeMap<String, TopicLag>,
+    pub source_records: u64,
+    /// The first missing offset of each partition that has one, with the timestamp of the records before it.
+    behind: Vec<(TimestampMs, SourceFetch)>,
+}
+
+/// The distance of one topic.
+#[derive(Clone, Copy, Default)]
+pub struct TopicLag {
+    partitions: i32,
+    pub records: u64,
+}
+
+impl Links {
+    /// All links, the oldest first.
+    pub async fn list(&self, caller: &Caller) -> Result<Vec<LinkSummary>, LinkError> {
+        let mirrors = self.service.mirrors(caller, AclOperation::Describe)?;
+        let links = mirrors.links(None).await?;
+        let topics = if links.is_empty() { Vec::new() } else { mirrors.topics().await? };
+        let summaries = links.into_iter().map(|(job, status)| {
+            let stored = StoredLink::decode(&status.entry.definition.spec)?;
+            let own =
+                topics.iter().filter(|topic| belongs_to(topic, &status.entry.definition.name));
+            let own: Vec<_> = own.cloned().collect();
+            Ok(summary(&FoundLink { job, status, stored }, &own))
+        });
+        summaries.collect()
+    }
+
+    /// A link with its topics. It asks the source for the lag, and falls back on the worker's last report.
+    pub async fn status(&self, caller: &Caller, name: &str) -> Result<LinkStatus, LinkError> {
+        let mirrors = self.service.mirrors(caller, AclOperation::Describe)?;
+        let found = find(&mirrors, name).await?;
+        let topics = topics_of(&mirrors, name).await?;
+        let link = summary(&found, &topics);
+        let topics = topics.iter().map(|topic| linked_topic(topic)).collect();
+        let mut status = LinkStatus { link, is_current: false, source_records: 0, topics };
+        if status.link.state != LinkState::Switched {
+            let measured =
+                timeout(STATUS_TIME_MAX, Box::pin(self.add_lag(&mirrors, &found, &mut status)))
+                    .await;
+            let late = || Err(LinkError::of_source("it has not answered in time"));
+            if let Err(error) = measured.unwrap_or_else(|_| late()) {
+                status.link.error.get_or_insert(error.message);
+            }
+        }
+        Ok(status)
+    }
+
+    async fn add_lag(
+        &self,
+        mirrors: &MirrorService,
+        found: &FoundLink,
+        status: &mut LinkStatus,
+    ) -> LinkResult<()> {
+        let mut source = SourceCluster::new(&self.open(found)?);
+        let inventory = LinkInventory::take(&mut source, mirrors).await?;
+        let mut lag = MeasuredLag::take(&mut source, mirrors, &inventory).await?;
+        let now = self.service.now();
+        let oldest = lag.oldest_missing(&mut source).await.unwrap_or(now);
+        status.is_current = true;
+        status.source_records = lag.source_records;
+        status.link.last_contact_ms = Some(now.0);
+        status.link.lag_seconds = now.0.saturating_sub(oldest.0).max(0) as f64 / 1_000.0;
+        status.link.lag_records =
+            lag.topics.values().map(|topic| topic.records).fold(0, u64::saturating_add);
+        let conflicts =
+            inventory.topics.iter().filter_map(|(topic, relation)| conflict(topic, relation));
+        let unknown: Vec<String> =
+            conflicts.filter(|line| !status.link.problems.contains(line)).collect();
+        status.link.problems.extend(unknown);
+        for topic in &mut status.topics {
+            topic.lag_records = lag.topics.remove(&topic.name).map(|lag| lag.records);
+        }
+        status.topics.extend(lag.topics.into_iter().map(|(name, lag)| LinkedTopic {
+            name,
+            state: LinkedTopicState::Pending,
+            partitions: lag.partitions,
+            lag_records: Some(lag.records),
+            reason: None,
+        }));
+        status.topics.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(())
+    }
+}
+
+impl MeasuredLag {
+    /// Measures the mirrors that follow, and the topics that the link is going to create.
+    pub async fn take(
+        source: &mut SourceCluster,
+        mirrors: &MirrorService,
+        inventory: &LinkInventory,
+    ) -> LinkResult<Self> {
+        let own_cluster = mirrors.unrestricted().0.cluster_id().to_string();
+        let new = inventory
+            .topics
+            .iter()
+            .filter(|(_, relation)| matches!(relation, TopicRelation::New(_)));
+        let new: Vec<Arc<str>> = new.map(|(topic, _)| Arc::clone(&topic.name)).collect();
+        let mut pending = source.configs(&new).await?;
+        pending.retain(|_, configs| !source.link.would_loop(configs, &own_cluster));
+        let mirrored = inventory.mirrored();
+        let pending =
+            pending.keys().filter_map(|name| inventory.metadata.topics.get(name.as_str()));
+        let topics = mirrored.iter().map(|topic| &topic.source).chain(pending);
+        let partitions: Vec<SourcePartition> =
+            topics.flat_map(|topic| topic.partitions()).collect();
+        let starts = source.offsets(&partitions, EARLIEST).await?;
+        let ends = source.offsets(&partitions, LATEST).await?;
+        let local: Vec<Arc<TopicInfo>> =
+            mirrored.iter().map(|topic| Arc::clone(&topic.local)).collect();
+        let positions = mirrors.positions(&local).await?;
+        let ids = mirrored.iter().flat_map(|topic| topic.partitions());
+        let ids: BTreeMap<_, _> =
+            ids.map(|(id, one)| ((Arc::clone(&one.topic.name), one.index), id)).collect();
+        let mut lag = Self::default();
+        for ((partition, start), end) in partitions.into_iter().zip(starts).zip(ends) {
+            let id = ids.get(&(Arc::clone(&partition.topic.name), partition.index));
+            let position = id.and_then(|id| positions.get(id));
+            let copied =
+                position.map(|position| position.bounds.high_watermark).unwrap_or_default();
+            let offset = copied.max(start);
+            // The log start of an empty partition has to be copied, too.
+            let records = distance(offset, end).max(u64::from(copied < end));
+            let name = format!("{}{}", source.link.settings.prefix, partition.topic.name);
+            let topic = lag.topics.entry(name).or_default();
+            topic.partitions += 1;
+            topic.records = topic.records.saturating_add(records);
+            lag.source_records = lag.source_records.saturating_add(distance(start, end));
+            if offset < end {
+                let time = position.map_or(TimestampMs::NONE, |position| position.last_timestamp);
+                lag.behind.push((time, SourceFetch { partition, offset }));
+            }
+        }
+        Ok(lag)
+    }
+
+    /// The timestamp of the oldest missing record, among the partitions whose last records are the oldest.
+    async fn oldest_missing(&mut self, source: &mut SourceCluster) -> Option<TimestampMs> {
+        self.behind.sort_by_key(|(time, _)| *time);
+        let mut times = Vec::new();
+        for (_, wanted) in self.behind.drain(..).take(AGED_PARTITIONS_MAX) {
+            let part = source.read(wanted, 1).await.unwrap_or_default();
+            times.extend(batch::parse_head(&part.records).map(|header| header.max_timestamp));
+        }
+        times.into_iter().filter(|time| *time >= 0).min().map(TimestampMs)
+    }
+}
+
+fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
+    let entry = &found.status.entry;
+    let health = LinkHealth::decode(&entry.checkpoint.bytes);
+    let mirrored_topics = topics.iter().filter(|topic| topic.settings.is_mirrored).count();
+    let error = entry.failure.as_deref().map(str::to_owned).or(health.source_error);
+    let state = match entry.is_paused {
+        true if mirrored_topics == 0 && !topics.is_empty() => LinkState::Switched,
+        true => LinkState::Paused,
+        false if error.is_some() => LinkState::Failing,
+        false if found.status.lease.is_some() => LinkState::Running,
+        false => LinkState::Starting,
+    };
+    let stopped = topics.iter().filter_map(|topic| {
+        let reason = topic.configs.get(MirrorConfigs::STOPPED)?;
+        Some(format!(
+            "topic {} has stopped: {reason}; fail it over, or delete it here to copy it again",
+            topic.name
+        ))
+    });
+    let is_over = state == LinkState::Switched;
+    LinkSummary {
+        name: entry.definition.name.to_string(),
+        state,
+        settings: found.stored.settings.clone(),
+        source_cluster: found.stored.cluster.clone(),
+        node: found.status.lease.map(|lease| lease.holder.broker.0),
+        mirrored_topics,
+        lag_records: if is_over { 0 } else { health.lag_records },
+        lag_seconds: if is_over { 0.0 } else { health.lag_ms as f64 / 1_000.0 },
+        last_contact_ms: Some(health.contact.0).filter(|time| *time > 0),
+        error: error.filter(|_| !entry.is_paused),
+        problems: stopped.chain(health.problems.into_iter().filter(|_| !is_over)).collect(),
+    }
+}
+
+fn linked_topic(topic: &TopicInfo) -> LinkedTopic {
+    let reason = topic.configs.get(MirrorConfigs::STOPPED).cloned();
+    let state = match topic.settings.is_mirrored {
+        false => LinkedTopicState::Switched,
+        true if reason.is_some() => LinkedTopicState::Stopped,
+        true => LinkedTopicState::Mirroring,
+    };
+    LinkedTopic {
+        name: topic.name.to_string(),
+        state,
+        partitions: topic.partitions,
+        lag_records: None,
+        reason,
+    }
+}
+
+/// A line for each topic that the link selects and has no mirror of.
+pub async fn missing_topics(
+    source: &mut SourceCluster,
+    mirrors: &MirrorService,
+) -> LinkResult<Vec<String>> {
+    let mut inventory = LinkInventory::take(source, mirrors).await?;
+    inventory.topics.retain(|(_, relation)| !matches!(relation, TopicRelation::Mirrored(_)));
+    let pending = MeasuredLag::take(source, mirrors, &inventory).await?.topics.into_keys();
+    let conflicts =
+        inventory.topics.iter().filter_map(|(topic, relation)| conflict(topic, relation));
+    Ok(conflicts
+        .chain(pending.map(|name| format!("topic {name}: the link has not created it yet")))
+        .collect())
+}

@@ -1,0 +1,207 @@
+//! The comparison of both sides, record by record, in steps that each fit into a request.
+//!
+//! It covers the offsets that both sides have and have decided. Each side's broker says which transactions are aborted, as it
+//! does for a consumer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_control_api::MirrorConfigs;
+use ottla_control_api::view::TopicInfo;
+use ottla_env::spawn_blocking;
+use ottla_model::{AclOperation, Offset, PartitionId, PartitionIndex};
+use ottla_service::{Caller, IsolationLevel, MirrorService};
+use tokio::time::Instant;
+
+use super::{Links, distance, find, named_topics};
+use crate::error::{LinkError, LinkResult};
+use crate::inventory::source_identity;
+use crate::limits::{DIFFERENCES_MAX, VERIFY_BYTES, VERIFY_STEP_TIME};
+use crate::records::{DecodedRecords, OffsetContent};
+use crate::reports::{VerifyCursor, VerifyStep};
+use crate::source::{EARLIEST, LATEST, SourceCluster, SourceFetch, SourcePartition, SourceTopic};
+
+struct Verification<'a> {
+    mirrors: &'a MirrorService,
+    source: SourceCluster,
+    step: VerifyStep,
+    deadline: Instant,
+}
+
+/// A partition under comparison.
+struct ComparedPartition<'a> {
+    local: &'a TopicInfo,
+    id: PartitionId,
+    source: SourcePartition,
+}
+
+impl Links {
+    /// One step of the comparison of these topics of a link, or of all. `from` is the `next` of the step before.
+    pub async fn verify(
+        &self,
+        caller: &Caller,
+        name: &str,
+        topics: &[String],
+        from: Option<VerifyCursor>,
+    ) -> Result<VerifyStep, LinkError> {
+        let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
+        let link = self.open(&find(&mirrors, name).await?)?;
+        let mut source = SourceCluster::new(&link);
+        let metadata = source.metadata().await?;
+        let mut step = VerifyStep::default();
+        if from.is_none() && topics.is_empty() {
+            step.differences =
+                Box::pin(super::status::missing_topics(&mut source, &mirrors)).await?;
+        }
+        let deadline = Instant::now() + VERIFY_STEP_TIME;
+        let mut verification = Verification { mirrors: &mirrors, source, step, deadline };
+        for local in named_topics(&mirrors, name, topics).await? {
+            if from.as_ref().is_some_and(|from| local.name.as_str() < from.topic.as_str()) {
+                continue;
+            }
+            let name = local.name.as_str().strip_prefix(&link.settings.prefix).unwrap_or_default();
+            let is_origin = |topic: &&Arc<SourceTopic>| {
+                let identities =
+                    [topic.id, Default::default()].map(|id| source_identity(&metadata.cluster, id));
+                local
+                    .configs
+                    .get(MirrorConfigs::SOURCE)
+                    .is_some_and(|known| identities.contains(known))
+            };
+            let Some(topic) = metadata.topics.get(name).filter(is_origin) else {
+                verification
+                    .note(format!("topic {}: the source does not have it any more", local.name));
+                continue;
+            };
+            let from = from.as_ref().filter(|from| from.topic == local.name.as_str());
+            Box::pin(verification.compare_topic(&local, topic, from)).await?;
+            if verification.step.next.is_some() {
+                break;
+            }
+        }
+        Ok(verification.step)
+    }
+}
+
+impl Verification<'_> {
+    async fn compare_topic(
+        &mut self,
+        local: &Arc<TopicInfo>,
+        topic: &Arc<SourceTopic>,
+        from: Option<&VerifyCursor>,
+    ) -> LinkResult<()> {
+        let partitions: Vec<SourcePartition> = topic.partitions().collect();
+        let starts = self.source.offsets(&partitions, EARLIEST).await?;
+        let ends = self.source.offsets(&partitions, LATEST).await?;
+        let positions = self.mirrors.positions(std::slice::from_ref(local)).await?;
+        let switched_at = MirrorConfigs::switched_at(&local.configs);
+        let has_own_records = !local.settings.is_mirrored;
+        for ((source, source_start), source_end) in partitions.into_iter().zip(starts).zip(ends) {
+            if from.is_some_and(|from| source.index < from.partition) {
+                continue;
+            }
+            let id = PartitionId { topic: local.id, index: PartitionIndex(source.index) };
+            let own = positions.get(&id).map(|position| position.bounds).unwrap_or_default();
+            let copied = match &switched_at {
+                Some(ends) => ends.get(source.index as usize).copied().unwrap_or_default(),
+                None if has_own_records => own.last_stable.min(source_end),
+                None => own.last_stable,
+            };
+            let resumed = from.filter(|from| from.partition == source.index);
+            let mut offset =
+                source_start.max(own.log_start).max(Offset(resumed.map_or(0, |from| from.offset)));
+            let end = resumed.and_then(|from| from.end).map_or(copied.min(source_end), Offset);
+            if resumed.is_none_or(|from| from.end.is_none()) {
+                let uncompared =
+                    distance(source_start, source_end).saturating_sub(distance(offset, end));
+                self.step.uncompared_records =
+                    self.step.uncompared_records.saturating_add(uncompared);
+                if copied > source_end {
+                    self.note(format!("{source}: the source ends at offset {source_end}, and its mirror at {copied}"));
+                }
+            }
+            let compared = ComparedPartition { local, id, source };
+            while offset < end {
+                offset = self.compare(&compared, offset, end).await?;
+                if Instant::now() >= self.deadline {
+                    let topic = local.name.to_string();
+                    self.step.next = Some(VerifyCursor {
+                        topic,
+                        partition: id.index.0,
+                        offset: offset.0,
+                        end: Some(end.0),
+                    });
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares some batches from an offset on, and returns the next offset.
+    async fn compare(
+        &mut self,
+        compared: &ComparedPartition<'_>,
+        from: Offset,
+        end: Offset,
+    ) -> LinkResult<Offset> {
+        let wanted = SourceFetch { partition: compared.source.clone(), offset: from };
+        let theirs = self.source.read(wanted, VERIFY_BYTES).await?;
+        let own = self
+            .mirrors
+            .read(compared.id, from, VERIFY_BYTES, IsolationLevel::ReadCommitted)
+            .await?
+            .records;
+        let decode = move || {
+            let aborted =
+                own.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect();
+            let own = DecodedRecords::of(&Bytes::from(own.pieces.concat()), aborted)?;
+            Ok((own, DecodedRecords::of(&theirs.records, theirs.aborted)?))
+        };
+        let decoded: Result<_, String> =
+            spawn_blocking(decode).await.map_err(LinkError::invalid)?;
+        let source = &compared.source;
+        let (own, theirs) = match decoded {
+            Ok(decoded) => decoded,
+            Err(reason) => {
+                self.note(format!(
+                    "{source}: cannot decode the records from offset {from} on: {reason}"
+                ));
+                return Ok(end);
+            }
+        };
+        let Some(until) =
+            own.end.min(theirs.end).map(|until| until.min(end)).filter(|until| *until > from)
+        else {
+            self.step.uncompared_records += distance(from, end);
+            return Ok(end);
+        };
+        let offsets = own.by_offset.range(from..until).chain(theirs.by_offset.range(from..until));
+        for offset in offsets.map(|(offset, _)| offset).collect::<BTreeSet<_>>() {
+            let difference = match (own.by_offset.get(offset), theirs.by_offset.get(offset)) {
+                (Some(own), Some(theirs)) if own == theirs => {
+                    self.step.equal_records +=
+                        u64::from(matches!(own, OffsetContent::Record { .. }));
+                    continue;
+                }
+                (Some(_), Some(_)) => "the records differ",
+                _ if compared.local.settings.keys_required => {
+                    self.step.compacted_records += 1;
+                    continue;
+                }
+                (Some(_), None) => "only the mirror has a record",
+                (None, _) => "only the source has a record",
+            };
+            self.step.different_records += 1;
+            self.note(format!("{source}, offset {offset}: {difference}"));
+        }
+        Ok(until)
+    }
+
+    fn note(&mut self, difference: String) {
+        if self.step.differences.len() < DIFFERENCES_MAX {
+            self.step.differences.push(difference);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The configs that a mirror takes from its source.
+//!
+//! A config with an effect here follows by its effective value, whatever its origin at the source. Any other follows only if
+//! the topic itself has it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_control_api::MirrorConfigs;
+use ottla_control_api::topic_configs::{self, ConfigEffect, REPLICAS, TopicConfig};
+use ottla_model::printable;
+use ottla_service::MirrorService;
+
+use crate::error::LinkResult;
+use crate::inventory::MirroredTopic;
+use crate::limits::TOPICS_PER_REQUEST;
+use crate::source::{SourceCluster, SourceConfigs};
+
+/// They decide which records stay, so a later default of this cluster must not change them.
+const PINNED: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
+/// They name brokers of the source.
+const OF_BROKERS: [&str; 3] =
+    [REPLICAS, "follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
+
+/// Kafka before 3.6 has this one bound for both directions.
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const TIMESTAMP_BOUNDS: [&str; 2] =
+    ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+
+/// The result of a comparison with the source.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct FollowedConfigs {
+    /// The values to set.
+    pub changes: BTreeMap<String, String>,
+    /// The configs that Ottla lacks or refuses, each with its value.
+    pub unsupported: Vec<String>,
+}
+
+/// Gives mirrors the configs of their sources. Returns a line for each whose configs the link may not see.
+pub async fn copy_configs(
+    source: &mut SourceCluster,
+    mirrors: &MirrorService,
+    topics: &[MirroredTopic],
+) -> LinkResult<Vec<String>> {
+    let mut denied = Vec::new();
+    for page in topics.chunks(TOPICS_PER_REQUEST) {
+        let names: Vec<Arc<str>> =
+            page.iter().map(|topic| Arc::clone(&topic.source.name)).collect();
+        let all = source.configs(&names).await?;
+        for MirroredTopic { source, local } in page {
+            let Some(configs) = all.get(&*source.name) else { continue };
+            if configs.is_denied {
+                let name = &source.name;
+                denied.push(format!(
+                    "topic {name}: its configs do not follow: the link needs DESCRIBE_CONFIGS on it"
+                ));
+            }
+            let changes = followed(mirrors, local.name.as_str(), configs, &local.configs);
+            if !changes.is_empty() {
+                mirrors.configure(local, changes).await?;
+            }
+        }
+    }
+    Ok(denied)
+}
+
+/// The configs that a topic has to set.
+pub fn followed(
+    mirrors: &MirrorService,
+    topic: &str,
+    source: &SourceConfigs,
+    set: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    follow_configs(source, set, |config| mirrors.config_value(topic, set, config)).changes
+}
+
+/// Compares the configs that a mirror has `set`. `inherited` has the value of one that is not set.
+pub fn follow_configs(
+    source: &SourceConfigs,
+    set: &BTreeMap<String, String>,
+    inherited: impl Fn(&TopicConfig) -> String,
+) -> FollowedConfigs {
+    let mut values: BTreeMap<&str, &str> =
+        source.values.iter().map(|(name, value)| (name.as_str(), value.trim())).collect();
+    if let Some(difference) = values.remove(TIMESTAMP_DIFFERENCE) {
+        TIMESTAMP_BOUNDS.into_iter().for_each(|name| _ = values.entry(name).or_insert(difference));
+    }
+    if source.is_denied && !set.contains_key("retention.ms") {
+        values.extend([("retention.ms", "-1"), ("retention.bytes", "-1")]);
+    }
+    values.retain(|name, _| !OF_BROKERS.contains(name) && !MirrorConfigs::ALL.contains(name));
+    let mut followed = FollowedConfigs::default();
+    for (name, value) in values {
+        let is_own = source.own.contains(name);
+        let known = topic_configs::find(name);
+        let matters = is_own
+            || known.is_some_and(|config| {
+                set.contains_key(name)
+                    || (config.effect == ConfigEffect::Honoured && !name.starts_with("ottla."))
+            });
+        if !matters {
+            continue;
+        }
+        let checked =
+            topic_configs::check([(name, Some(value))]).ok().and_then(|mut one| one.pop_first());
+        let Some((config, (name, value))) = known.zip(checked) else {
+            followed.unsupported.push(printable(&format!("{name:.100}={value:.100}")));
+            continue;
+        };
+        let is_needed = match set.get(&name) {
+            Some(present) => *present != value,
+            None => is_own || PINNED.contains(&config.name) || inherited(config) != value,
+        };
+        followed.changes.extend(is_needed.then_some((name, value)));
+    }
+    followed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+    }
+
+    fn follow(source: &SourceConfigs, set: &[(&str, &str)]) -> FollowedConfigs {
+        follow_configs(source, &map(set), |config| config.default.to_owned())
+    }
+
+    #[test]
+    fn defaults_of_the_source_follow_where_they_have_an_effect() {
+        let values = map(&[
+            ("retention.ms", "604800000"),
+            ("max.message.bytes", "5000000"),
+            ("segment.ms", "604800000"),
+            ("min.insync.replicas", "2"),
+            ("confluent.tier.enable", "false"),
+            ("confluent.placement", "x"),
+            (TIMESTAMP_DIFFERENCE, "7"),
+        ]);
+        let source =
+            SourceConfigs { values, own: ["confluent.placement".into()].into(), is_denied: false };
+        let followed = follow(&source, &[("segment.ms", "1")]);
+        let expected = [
+            ("retention.ms", "604800000"),
+            ("max.message.bytes", "5000000"),
+            ("segment.ms", "604800000"),
+            (TIMESTAMP_BOUNDS[0], "7"),
+            (TIMESTAMP_BOUNDS[1], "7"),
+        ];
+        assert_eq!(followed.changes, map(&expected));
+        assert_eq!(followed.unsupported, ["confluent.placement=x"]);
+        assert_eq!(follow(&source, &expected).changes, map(&[]));
+    }
+
+    #[test]
+    fn an_unknown_retention_is_unlimited() {
+        let source = SourceConfigs { is_denied: true, ..Default::default() };
+        assert_eq!(follow(&source, &[]).changes["retention.ms"], "-1");
+        assert_eq!(follow(&source, &[("retention.ms", "5")]).changes, map(&[]));
+    }
+}

@@ -1,0 +1,167 @@
+//! The topics of both sides, and the relation of each one that a link selects.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_control_api::MirrorConfigs;
+use ottla_control_api::view::TopicInfo;
+use ottla_model::{PartitionId, PartitionIndex, TopicName};
+use ottla_service::MirrorService;
+use uuid::Uuid;
+
+use crate::error::LinkResult;
+use crate::settings::CheckedLink;
+use crate::source::{SourceCluster, SourceConfigs, SourceMetadata, SourcePartition, SourceTopic};
+
+/// Internal topics that Metadata does not mark as such.
+const INTERNAL_PREFIXES: [&str; 3] = ["__ottla", "__remote_log_metadata", "__cluster_metadata"];
+
+/// A topic whose records follow.
+#[derive(Clone, Debug)]
+pub struct MirroredTopic {
+    pub source: Arc<SourceTopic>,
+    pub local: Arc<TopicInfo>,
+}
+
+impl MirroredTopic {
+    /// The partitions that both sides have.
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, SourcePartition)> {
+        let topic = self.local.id;
+        let ids = (0..self.local.partitions)
+            .map(move |index| PartitionId { topic, index: PartitionIndex(index) });
+        ids.zip(self.source.partitions())
+    }
+}
+
+/// The relation between a topic of the source and its name here.
+#[derive(Clone, Debug)]
+pub enum TopicRelation {
+    /// The name is free.
+    New(TopicName),
+    /// The link mirrors it.
+    Mirrored(Arc<TopicInfo>),
+    /// The link has mirrored an earlier topic of that name.
+    Recreated(Arc<TopicInfo>),
+    /// The link has stopped copying it.
+    Stopped,
+    /// It was promoted, or has failed over.
+    Switched(Arc<TopicInfo>),
+    /// Another topic has the name.
+    Taken(Arc<TopicInfo>),
+    /// It cannot have the name, for this reason.
+    Unnamed(String),
+}
+
+/// Both sides at one time.
+pub struct LinkInventory {
+    pub metadata: SourceMetadata,
+    /// Each topic that the link selects.
+    pub topics: Vec<(Arc<SourceTopic>, TopicRelation)>,
+    /// The mirrors of the link whose topics the source does not show, or the link does not select any more.
+    pub orphans: Vec<Arc<TopicInfo>>,
+}
+
+impl LinkInventory {
+    pub async fn take(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkResult<Self> {
+        // First, so that a mirror is never newer than the metadata of its source.
+        let local = mirrors.topics().await?;
+        let metadata = source.metadata().await?;
+        let link = &*source.link;
+        let mut by_name: BTreeMap<String, Arc<TopicInfo>> =
+            local.into_iter().map(|topic| (folded(topic.name.as_str()), topic)).collect();
+        let mut topics = Vec::new();
+        for topic in metadata.topics.values().filter(|topic| link.selects(topic)) {
+            let name = format!("{}{}", link.settings.prefix, topic.name);
+            let relation = match by_name.remove(&folded(&name)) {
+                Some(local) if local.name.as_str() != name => TopicRelation::Taken(local),
+                Some(local) => relation(link, &source_identity(&metadata.cluster, topic.id), local),
+                None => TopicName::new(&name).map_or_else(
+                    |error| TopicRelation::Unnamed(error.to_string()),
+                    TopicRelation::New,
+                ),
+            };
+            topics.push((Arc::clone(topic), relation));
+        }
+        let orphans = by_name.into_values().filter(|topic| is_mirror_of(topic, &link.name));
+        Ok(Self { metadata, topics, orphans: orphans.collect() })
+    }
+
+    /// The topics whose records follow.
+    pub fn mirrored(&self) -> Vec<MirroredTopic> {
+        let mirrored = self.topics.iter().filter_map(|(source, relation)| match relation {
+            TopicRelation::Mirrored(local) => {
+                Some(MirroredTopic { source: Arc::clone(source), local: Arc::clone(local) })
+            }
+            _ => None,
+        });
+        mirrored.collect()
+    }
+}
+
+impl CheckedLink {
+    fn selects(&self, topic: &SourceTopic) -> bool {
+        let is_internal =
+            topic.is_internal || INTERNAL_PREFIXES.iter().any(|one| topic.name.starts_with(one));
+        !is_internal && self.topics.has(&topic.name)
+    }
+
+    /// Whether a topic with these configs would come back to its origin, or reach this site a second time.
+    pub fn would_loop(&self, configs: &SourceConfigs, own_cluster: &str) -> bool {
+        let origin =
+            configs.values.get(MirrorConfigs::SOURCE).and_then(|source| source.rsplit_once('/'));
+        let is_from_here = origin.is_some_and(|(cluster, _)| cluster == own_cluster);
+        let is_mirror = configs.values.contains_key(MirrorConfigs::LINK);
+        match self.settings.prefix.is_empty() {
+            true => is_mirror && is_from_here,
+            false => is_mirror || is_from_here,
+        }
+    }
+}
+
+fn relation(link: &CheckedLink, identity: &str, local: Arc<TopicInfo>) -> TopicRelation {
+    let config = |name: &str| local.configs.get(name).map(String::as_str);
+    if !is_mirror_of(&local, &link.name) {
+        return match config(MirrorConfigs::FORMER_LINK) {
+            Some(former) if *former == *link.name => TopicRelation::Switched(local),
+            _ => TopicRelation::Taken(local),
+        };
+    }
+    // A source gets ids with an upgrade. Until then, only the comparison of records shows a new topic.
+    let without_id =
+        identity.rsplit_once('/').map(|(cluster, _)| source_identity(cluster, Uuid::nil()));
+    match config(MirrorConfigs::SOURCE) {
+        _ if config(MirrorConfigs::STOPPED).is_some() => TopicRelation::Stopped,
+        Some(known) if known == identity || Some(known) == without_id.as_deref() => {
+            TopicRelation::Mirrored(local)
+        }
+        _ => TopicRelation::Recreated(local),
+    }
+}
+
+/// Whether this link mirrors a topic.
+pub fn is_mirror_of(topic: &TopicInfo, link: &str) -> bool {
+    topic.configs.get(MirrorConfigs::LINK).is_some_and(|name| name == link)
+}
+
+/// The value of [`MirrorConfigs::SOURCE`].
+pub fn source_identity(cluster: &str, topic: Uuid) -> String {
+    format!("{cluster}/{}", topic.simple())
+}
+
+/// Two names that differ only by '.' and '_' collide.
+fn folded(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+/// The line about a topic that a link cannot create.
+pub fn conflict(source: &SourceTopic, relation: &TopicRelation) -> Option<String> {
+    let name = &source.name;
+    match relation {
+        TopicRelation::Taken(local) => Some(format!(
+            "topic {name}: {} exists here and is not its mirror: delete that, exclude the topic, or use a prefix",
+            local.name
+        )),
+        TopicRelation::Unnamed(reason) => Some(format!("topic {name:.255}: {reason}")),
+        _ => None,
+    }
+}

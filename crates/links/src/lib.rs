@@ -1,0 +1,34 @@
+//! Links: the topics of another cluster, mirrored here with their offsets.
+//!
+//! A link is a stored job. Its worker is a consumer of the source that writes merged objects, and appends them at the
+//! source's offsets. The ends of the mirrored partitions are its only position, so a new worker needs no checkpoint.
+//! The state machine refuses the appends of a stale worker, and those to a topic that is writable again.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `admin` | the operations of administrators: begin with [`Links`] |
+//! | `worker` | the job: follows topics, copies records, and follows groups and the rest |
+//! | `inventory` | the topics of both sides, and the action for each |
+//! | `configs`, `groups`, `records` | the configs and offsets to copy; the comparison of records |
+//! | `source` | requests to the source, in the versions that it knows |
+//! | `settings`, `sealing` | the definition of a link; the encryption of its credentials |
+//! | `reports`, `error`, `limits` | results, errors and bounds |
+
+mod admin;
+mod configs;
+mod error;
+mod groups;
+mod inventory;
+mod limits;
+mod records;
+pub mod reports;
+mod sealing;
+mod settings;
+mod source;
+mod worker;
+
+pub use admin::Links;
+pub use error::{LinkError, LinkErrorKind};
+pub use sealing::LinkSecret;
+pub use settings::{LinkDefinition, LinkSettings};
+pub use worker::link_job;

@@ -1,0 +1,99 @@
+//! The bounds of links, each with its reason.
+
+use std::time::Duration;
+
+/// An object ends with the response that reaches this. With long extents it needs no merge.
+pub const OBJECT_BYTES: usize = 40 << 20;
+
+/// The longest wait of a record for its object. It is most of the lag, and bounds the PUTs of a slow link.
+pub const OBJECT_LINGER: Duration = Duration::from_secs(1);
+
+/// The full objects in flight, beside the one that grows.
+pub const UPLOADS_MAX: usize = 2;
+
+/// The records of all fetches in flight, which the source's brokers share.
+pub const FETCHES_BYTES: usize = 32 << 20;
+
+/// The least and the most records of one fetch.
+pub const FETCH_BYTES: [usize; 2] = [1 << 20, 16 << 20];
+
+/// The records of one partition in a fetch. Kafka cuts the last batch, which is then fetched again.
+pub const PARTITION_BYTES: usize = 8 << 20;
+
+/// The time for which the source holds a fetch without records.
+pub const FETCH_WAIT: Duration = Duration::from_millis(500);
+
+/// The pause after a fetch that was not full. Each names all partitions of its broker.
+pub const FETCH_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause grows by this for each partition.
+pub const FETCH_PAUSE_PER_PARTITION: Duration = Duration::from_micros(10);
+
+/// The pause after an error of the source.
+pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// The time for which a source may end before its mirror. A new leader's high watermark lags for a moment.
+pub const SHORTER_SOURCE_MAX: Duration = Duration::from_secs(10);
+
+/// The interval of the look for topics and leaders, and of the copy of group offsets.
+pub const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The interval of the copy of configs, ACLs, quotas and schemas.
+pub const SETTINGS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A pause lasts at least so many times as long as the work before it, so that a large source is asked less often.
+pub const PAUSE_PER_WORK: u32 = 4;
+
+/// Unchanged offsets are stored again at this interval, so that they do not expire here.
+pub const OFFSETS_REFRESH: Duration = Duration::from_secs(3_600);
+
+/// The offsets of one command, unless one group has more.
+pub const OFFSETS_PER_COMMAND: usize = 10_000;
+
+/// The topics of one request for configs. Each has about 40.
+pub const TOPICS_PER_REQUEST: usize = 500;
+
+/// The calls to this cluster, and the connections to the source, that one step uses at a time.
+pub const CALLS_AT_ONCE: usize = 32;
+
+/// The least time between two checkpoints with another lag.
+pub const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The interval of checkpoints without news. Each costs a write to the archive.
+pub const IDLE_HEALTH_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The problems in a checkpoint.
+pub const PROBLEMS_MAX: usize = 40;
+
+/// The bytes of one. All fit into a checkpoint.
+pub const PROBLEM_BYTES_MAX: usize = 700;
+
+/// The time without a new record or offset after which a source is quiet.
+pub const QUIET_TIME: Duration = Duration::from_secs(3);
+
+/// The time in which a status gives up the source.
+pub const STATUS_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The partitions whose first missing record a status reads, for its age.
+pub const AGED_PARTITIONS_MAX: usize = 16;
+
+/// The time after which a step of a verification returns.
+pub const VERIFY_STEP_TIME: Duration = Duration::from_secs(3);
+
+/// The batches of each side in one comparison.
+pub const VERIFY_BYTES: usize = 4 << 20;
+
+/// The decompressed bytes of one side in a comparison, unless one batch has more.
+pub const VERIFY_PLAIN_BYTES: usize = 32 << 20;
+
+/// The differences that one step of a verification describes.
+pub const DIFFERENCES_MAX: usize = 20;
+
+/// The bytes of a link's name.
+pub const NAME_BYTES_MAX: usize = 100;
+
+/// The memory of the patterns of one kind.
+pub const PATTERNS_BYTES_MAX: usize = 4 << 20;
+
+/// The least rate limit, in bytes per second.
+pub const RATE_MIN: u64 = 1_024;

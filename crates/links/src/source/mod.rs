@@ -1,0 +1,238 @@
+//! Requests to the source, in the newest versions that both sides know. None changes anything there.
+
+mod configs;
+mod fetch;
+mod groups;
+mod offsets;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, MetadataRequest};
+use kafka_protocol::protocol::Request;
+use ottla_client::cluster::broker_addresses;
+use ottla_client::kafka::{KafkaClient, error_text, topic_name};
+use ottla_model::{HostPort, LeaderEpoch, printable};
+use uuid::Uuid;
+
+pub use self::configs::SourceConfigs;
+pub use self::fetch::{FetchTerms, SourceFetch, SourcePart, whole_batches};
+pub use self::groups::SourceGroup;
+pub use self::offsets::{EARLIEST, LATEST};
+use crate::error::{LinkError, LinkResult};
+use crate::settings::CheckedLink;
+
+/// A topic of the source.
+#[derive(Clone, Debug)]
+pub struct SourceTopic {
+    pub name: Arc<str>,
+    /// Zero at a source without topic ids.
+    pub id: Uuid,
+    pub is_internal: bool,
+    /// The broker that leads each partition; negative for none.
+    pub leaders: Vec<i32>,
+}
+
+/// A partition of the source.
+#[derive(Clone, Debug)]
+pub struct SourcePartition {
+    pub topic: Arc<SourceTopic>,
+    pub index: i32,
+}
+
+/// The brokers and topics of the source.
+#[derive(Debug, Default)]
+pub struct SourceMetadata {
+    pub cluster: String,
+    pub brokers: BTreeMap<i32, HostPort>,
+    pub topics: BTreeMap<Arc<str>, Arc<SourceTopic>>,
+    /// The highest of all partitions.
+    pub leader_epoch: LeaderEpoch,
+}
+
+impl SourceTopic {
+    pub fn partitions(self: &Arc<Self>) -> impl Iterator<Item = SourcePartition> {
+        (0..self.leaders.len() as i32).map(|index| SourcePartition { topic: self.clone(), index })
+    }
+}
+
+impl SourcePartition {
+    pub fn leader(&self) -> i32 {
+        self.topic.leaders[self.index as usize]
+    }
+}
+
+impl Display for SourcePartition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "topic {}, partition {}", self.topic.name, self.index)
+    }
+}
+
+/// A connection to one broker of the source.
+pub struct SourceConnection {
+    client: KafkaClient,
+    versions: BTreeMap<i16, RangeInclusive<i16>>,
+}
+
+impl SourceConnection {
+    /// Connects to the first of the brokers that accepts, and checks that it belongs to the link's cluster.
+    pub async fn open(link: &CheckedLink, brokers: &[HostPort]) -> LinkResult<Self> {
+        let mut client = Box::pin(KafkaClient::connect(&link.context, brokers)).await?;
+        let offered = client.call(0, &ApiVersionsRequest::default()).await?.api_keys;
+        let versions = offered.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
+        let mut connection = Self { client, versions: versions.collect() };
+        if let Some(expected) = &link.cluster {
+            let found = connection.metadata(Some(&[])).await?.cluster;
+            if found != *expected {
+                return Err(LinkError::of_source(format!(
+                    "{} belongs to cluster {found}, and the link to {expected}: correct the \
+                     address, or create the link again with --replace",
+                    connection.client.address()
+                )));
+            }
+        }
+        Ok(connection)
+    }
+
+    pub fn address(&self) -> &HostPort {
+        self.client.address()
+    }
+
+    /// The newest of these versions that the broker knows.
+    pub fn version<R: Request>(&self, known: RangeInclusive<i16>) -> LinkResult<i16> {
+        let offered = self.versions.get(&R::KEY);
+        let common = known.rev().find(|one| offered.is_some_and(|offered| offered.contains(one)));
+        common.ok_or_else(|| {
+            let api = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
+            LinkError::of_source(format!(
+                "it has no suitable version of {api:?}: use Kafka 2.8 or later"
+            ))
+        })
+    }
+
+    /// Sends a request that means the same in all of these versions. An error ends the connection.
+    pub async fn call<R: Request>(
+        &mut self,
+        known: RangeInclusive<i16>,
+        request: &R,
+    ) -> LinkResult<R::Response> {
+        let version = self.version::<R>(known)?;
+        Ok(Box::pin(self.client.call(version, request)).await?)
+    }
+
+    /// These topics, or all that the link may describe.
+    pub async fn metadata(&mut self, names: Option<&[&str]>) -> LinkResult<SourceMetadata> {
+        let named = |name: &&str| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+        let request = MetadataRequest::default()
+            .with_topics(names.map(|names| names.iter().map(named).collect()))
+            .with_allow_auto_topic_creation(false);
+        let response = self.call(9..=12, &request).await?;
+        let mut metadata = SourceMetadata {
+            cluster: format!(
+                "{:.255}",
+                printable(response.cluster_id.as_deref().unwrap_or_default())
+            ),
+            brokers: broker_addresses(&response),
+            ..SourceMetadata::default()
+        };
+        for topic in response.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
+            let mut leaders = vec![-1; topic.partitions.len()];
+            for partition in &topic.partitions {
+                let place = leaders.get_mut(partition.partition_index as usize);
+                place.into_iter().for_each(|leader| *leader = partition.leader_id.0);
+                metadata.leader_epoch =
+                    metadata.leader_epoch.max(LeaderEpoch(partition.leader_epoch));
+            }
+            let name: Arc<str> = printable(topic.name.as_deref().map_or("", |name| name)).into();
+            let is_internal = topic.is_internal;
+            let topic =
+                SourceTopic { name: name.clone(), id: topic.topic_id, is_internal, leaders };
+            metadata.topics.insert(name, Arc::new(topic));
+        }
+        Ok(metadata)
+    }
+}
+
+/// Connections to the brokers of the source, for one request at a time.
+pub struct SourceCluster {
+    pub link: Arc<CheckedLink>,
+    /// As of the last metadata.
+    brokers: BTreeMap<i32, HostPort>,
+    idle: BTreeMap<HostPort, SourceConnection>,
+    /// The number of searches for any broker. Each begins with another address.
+    searches: usize,
+}
+
+impl SourceCluster {
+    pub fn new(link: &Arc<CheckedLink>) -> Self {
+        Self {
+            link: Arc::clone(link),
+            brokers: BTreeMap::new(),
+            idle: BTreeMap::new(),
+            searches: 0,
+        }
+    }
+
+    /// All topics, and the brokers for later requests.
+    pub async fn metadata(&mut self) -> LinkResult<SourceMetadata> {
+        let mut connection = self.take(None).await?;
+        let metadata = connection.metadata(None).await?;
+        self.give_back(connection);
+        self.know(&metadata.brokers);
+        Ok(metadata)
+    }
+
+    /// Uses the brokers of metadata from elsewhere.
+    pub fn know(&mut self, brokers: &BTreeMap<i32, HostPort>) {
+        self.brokers.clone_from(brokers);
+        let is_known = |address: &HostPort| brokers.values().any(|known| known == address);
+        self.idle.retain(|address, _| is_known(address) || self.link.bootstrap.contains(address));
+    }
+
+    /// Sends a request to a broker, or to any.
+    pub async fn call<R: Request>(
+        &mut self,
+        broker: Option<i32>,
+        known: RangeInclusive<i16>,
+        request: &R,
+    ) -> LinkResult<R::Response> {
+        let mut connection = self.take(broker).await?;
+        let response = connection.call(known, request).await?;
+        self.give_back(connection);
+        Ok(response)
+    }
+
+    /// A connection to a broker, or to any. The caller gives it back unless it fails.
+    pub async fn take(&mut self, broker: Option<i32>) -> LinkResult<SourceConnection> {
+        let Some(broker) = broker else {
+            if let Some((_, connection)) = self.idle.pop_first() {
+                return Ok(connection);
+            }
+            let known = self.link.bootstrap.iter().chain(self.brokers.values());
+            let mut addresses: Vec<HostPort> = known.cloned().collect();
+            let first = self.searches % addresses.len();
+            self.searches += 1;
+            addresses.rotate_left(first);
+            return SourceConnection::open(&self.link, &addresses).await;
+        };
+        let unknown = || LinkError::of_source("a partition or a group has no leader at the moment");
+        let address = self.brokers.get(&broker).ok_or_else(unknown)?;
+        match self.idle.remove(address) {
+            Some(connection) => Ok(connection),
+            None => SourceConnection::open(&self.link, std::slice::from_ref(address)).await,
+        }
+    }
+
+    pub fn give_back(&mut self, connection: SourceConnection) {
+        self.idle.insert(connection.address().clone(), connection);
+    }
+}
+
+/// Fails unless an error code of the source is 0.
+pub fn check_source_code(subject: impl Display, code: i16) -> LinkResult<()> {
+    error_text(code, None)
+        .map_or(Ok(()), |text| Err(LinkError::of_source(format!("{subject}: {text}"))))
+}

@@ -1,0 +1,404 @@
+//! The loop that copies records: one fetch in flight for each broker of the source, one growing object, and its uploads.
+//!
+//! Commits follow the order of the objects. One that a partition refuses, or whose reply is lost, makes the copier drop all
+//! that it holds, and continue from the ends in the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesOrdered, FuturesUnordered};
+use futures_util::{StreamExt as _, stream};
+use ottla_client::kafka::error_text;
+use ottla_format::command::AppendCopies;
+use ottla_jobs::{JobError, JobProgress};
+use ottla_model::{Offset, PartitionId};
+use ottla_service::{IsolationLevel, MirrorService, ServiceErrorKind};
+use ottla_storage::merge::{CopyBuffer, MergeError, MergeLease, MergeParts};
+use ottla_wire::batch;
+use tokio::time::{Instant, sleep_until};
+
+use super::fetcher::BrokerFetch;
+use super::health::ProblemSubject;
+use super::partition::{FollowedPartition, PartVerdict};
+use super::{CopyPlan, LinkRun};
+use crate::error::{LinkError, LinkResult};
+use crate::limits::{
+    CALLS_AT_ONCE, FETCH_BYTES, FETCH_PAUSE, FETCH_PAUSE_PER_PARTITION, FETCH_WAIT, FETCHES_BYTES,
+    HEALTH_INTERVAL, OBJECT_BYTES, OBJECT_LINGER, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
+};
+use crate::records::DecodedRecords;
+use crate::source::{FetchTerms, SourceConnection, SourceFetch, SourcePart};
+
+/// The interval at which the lag is measured.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The copier of one link.
+pub struct Copier<'a> {
+    shared: &'a LinkRun,
+    parts: &'a MergeParts,
+    progress: &'a JobProgress,
+    lease: &'a mut MergeLease,
+    plan: Arc<CopyPlan>,
+    partitions: BTreeMap<PartitionId, FollowedPartition>,
+    brokers: BTreeMap<i32, BrokerLane>,
+    fetches: FuturesUnordered<BoxFuture<'static, (BrokerFetch, LinkResult<Vec<SourcePart>>)>>,
+    buffer: CopyBuffer,
+    /// The time at which the buffer is uploaded; `None` while it is empty.
+    buffer_due: Option<Instant>,
+    uploads: FuturesOrdered<BoxFuture<'static, Result<AppendCopies, MergeError>>>,
+    /// The time from which the rate limit allows the next fetch.
+    rate_allows: Instant,
+    /// The last gaps that the source's retention has caused.
+    missed: Vec<String>,
+}
+
+/// The fetches from one broker of the source.
+struct BrokerLane {
+    is_busy: bool,
+    connection: Option<SourceConnection>,
+    not_before: Instant,
+    /// The next fetch begins behind this partition, so that none starves.
+    last_served: Option<PartitionId>,
+    /// The error of the last fetch, and the time since which there are errors.
+    failing: Option<(LinkError, Instant)>,
+}
+
+impl<'a> Copier<'a> {
+    pub fn new(
+        shared: &'a LinkRun,
+        parts: &'a MergeParts,
+        progress: &'a JobProgress,
+        lease: &'a mut MergeLease,
+    ) -> Self {
+        Self {
+            shared,
+            parts,
+            progress,
+            lease,
+            plan: Arc::default(),
+            partitions: BTreeMap::new(),
+            brokers: BTreeMap::new(),
+            fetches: FuturesUnordered::new(),
+            buffer: CopyBuffer::default(),
+            buffer_due: None,
+            uploads: FuturesOrdered::new(),
+            rate_allows: Instant::now(),
+            missed: Vec::new(),
+        }
+    }
+
+    /// Copies until this cluster fails, or the lease is over.
+    pub async fn run(mut self) -> JobError {
+        let mut plans = self.shared.plan.subscribe();
+        let mut survey_due = Instant::now();
+        loop {
+            self.progress.note();
+            self.start_upload();
+            self.start_fetches();
+            let upload_due = self.buffer_due.filter(|_| self.uploads.is_empty());
+            let result = tokio::select! {
+                biased;
+                Some(uploaded) = self.uploads.next() => self.commit(uploaded).await,
+                Ok(()) = plans.changed() => {
+                    let plan = Arc::clone(&plans.borrow_and_update());
+                    self.adopt(plan).await.map_err(JobError::from)
+                }
+                () = sleep_until(survey_due) => {
+                    survey_due = Instant::now() + SURVEY_INTERVAL;
+                    self.survey();
+                    Ok(())
+                }
+                Some((fetch, parts)) = self.fetches.next() => {
+                    self.receive(fetch, parts).await.map_err(JobError::from)
+                }
+                () = sleep_until(upload_due.unwrap_or(survey_due)) => Ok(()),
+            };
+            if let Err(error) = result {
+                return error;
+            }
+        }
+    }
+
+    /// Follows the partitions of a plan. New ones begin at their ends in the state.
+    async fn adopt(&mut self, plan: Arc<CopyPlan>) -> LinkResult<()> {
+        let board = &self.shared.board;
+        let topics: Vec<_> =
+            plan.topics.iter().filter(|one| board.stop_of(one.local.id).is_none()).collect();
+        let mut new = Vec::new();
+        for topic in &topics {
+            if topic.partitions().any(|(id, _)| !self.partitions.contains_key(&id)) {
+                new.push(Arc::clone(&topic.local));
+            }
+        }
+        let positions = self.shared.mirrors()?.positions(&new).await?;
+        let mut known = std::mem::take(&mut self.partitions);
+        for topic in topics {
+            let segment_ms = topic.local.settings.segment_ms;
+            for (id, source) in topic.partitions() {
+                let followed = match known.remove(&id) {
+                    Some(followed) => Some(followed.moved_to(source)),
+                    None => {
+                        positions.get(&id).map(|at| FollowedPartition::new(source, at, segment_ms))
+                    }
+                };
+                self.partitions.extend(followed.map(|followed| (id, followed)));
+            }
+        }
+        // One that left the plan and returned would otherwise begin before its buffered records.
+        let unsettled = known.into_iter().filter(|(_, gone)| gone.committed < gone.end.offset);
+        self.partitions.extend(unsettled.map(|(id, gone)| (id, gone.unplanned())));
+        self.brokers.retain(|broker, lane| lane.is_busy || plan.brokers.contains_key(broker));
+        self.plan = plan;
+        Ok(())
+    }
+
+    fn start_fetches(&mut self) {
+        let is_idle = |broker: &&i32| self.brokers.get(broker).is_none_or(|lane| !lane.is_busy);
+        let idle: BTreeSet<i32> = self.plan.brokers.keys().filter(is_idle).copied().collect();
+        if idle.is_empty() || self.buffer.bytes() >= OBJECT_BYTES {
+            return;
+        }
+        let mut led: BTreeMap<i32, Vec<PartitionId>> = BTreeMap::new();
+        for (id, partition) in &self.partitions {
+            if let Some(leader) = partition.leader().filter(|leader| idle.contains(leader)) {
+                led.entry(leader).or_default().push(*id);
+            }
+        }
+        let share = (FETCHES_BYTES / self.plan.brokers.len()).clamp(FETCH_BYTES[0], FETCH_BYTES[1]);
+        let rate =
+            self.shared.link.settings.rate.unwrap_or(u64::MAX) / self.plan.brokers.len() as u64;
+        let bytes_max = (share as u64).min(rate / 2).max(1) as usize;
+        for (broker, mut ids) in led {
+            let lane = self.brokers.entry(broker).or_insert_with(|| BrokerLane {
+                is_busy: false,
+                connection: None,
+                not_before: Instant::now(),
+                last_served: None,
+                failing: None,
+            });
+            lane.is_busy = true;
+            let served = ids.partition_point(|id| Some(*id) <= lane.last_served);
+            ids.rotate_left(served);
+            let wanted = ids.iter().map(|id| &self.partitions[id]);
+            let wanted = wanted
+                .map(|one| SourceFetch { partition: one.source.clone(), offset: one.wanted() });
+            let fetch = BrokerFetch {
+                link: Arc::clone(&self.shared.link),
+                broker,
+                address: self.plan.brokers[&broker].clone(),
+                connection: lane.connection.take(),
+                not_before: lane.not_before.max(self.rate_allows),
+                terms: FetchTerms { bytes_max, wait: FETCH_WAIT, is_committed_only: false },
+                wanted: wanted.collect(),
+                ids,
+            };
+            self.fetches.push(Box::pin(fetch.run()));
+        }
+    }
+
+    async fn receive(
+        &mut self,
+        mut fetch: BrokerFetch,
+        parts: LinkResult<Vec<SourcePart>>,
+    ) -> LinkResult<()> {
+        let now = Instant::now();
+        let lane = self.brokers.get_mut(&fetch.broker).expect("a busy lane stays");
+        lane.is_busy = false;
+        lane.connection = fetch.connection.take();
+        let failing_since = lane.failing.take().map_or(now, |(_, since)| since);
+        let parts = match parts {
+            Ok(parts) => parts,
+            Err(error) => {
+                lane.failing = Some((error, failing_since));
+                lane.not_before = now + RETRY_PAUSE;
+                for id in &fetch.ids {
+                    self.partitions
+                        .entry(*id)
+                        .and_modify(|partition| partition.is_verified = false);
+                }
+                self.shared.is_plan_stale.notify_one();
+                return Ok(());
+            }
+        };
+        let bytes: usize = parts.iter().map(|part| part.records.len()).sum();
+        let served = fetch.ids.iter().zip(&parts).filter(|(_, part)| !part.records.is_empty());
+        lane.last_served = served.map(|(id, _)| *id).next_back().or(lane.last_served);
+        let buffered = self.buffer.bytes();
+        let doubtful = self.accept(&fetch, &parts);
+        // A response without new records can be as large as any, and can come at once.
+        let is_full = bytes >= fetch.terms.bytes_max / 4 && self.buffer.bytes() > buffered;
+        let pause = FETCH_PAUSE + FETCH_PAUSE_PER_PARTITION * fetch.ids.len() as u32;
+        self.brokers
+            .entry(fetch.broker)
+            .and_modify(|lane| lane.not_before = if is_full { now } else { now + pause });
+        if let Some(rate) = self.shared.link.settings.rate {
+            self.rate_allows =
+                self.rate_allows.max(now) + Duration::from_secs_f64(bytes as f64 / rate as f64);
+        }
+        if self.buffer.bytes() > 0 {
+            self.buffer_due.get_or_insert(now + OBJECT_LINGER);
+        }
+        self.compare(doubtful).await
+    }
+
+    /// Buffers the records of a response. Returns the batches to compare with stored ones.
+    fn accept(&mut self, fetch: &BrokerFetch, parts: &[SourcePart]) -> Vec<(PartitionId, Bytes)> {
+        let mut doubtful = Vec::new();
+        for ((id, wanted), part) in fetch.ids.iter().zip(&fetch.wanted).zip(parts) {
+            // The partition may have moved to another lane, or have begun again.
+            let is_current = |one: &&mut FollowedPartition| {
+                one.wanted() == wanted.offset && one.leader() == Some(fetch.broker)
+            };
+            let Some(partition) = self.partitions.get_mut(id).filter(is_current) else { continue };
+            match partition.accept(*id, part, &mut self.buffer) {
+                PartVerdict::Continue => {}
+                PartVerdict::Retry => self.shared.is_plan_stale.notify_one(),
+                PartVerdict::Compare(batch) => doubtful.push((*id, batch)),
+                PartVerdict::Missed([from, until]) => {
+                    let line = format!(
+                        "{}: the source has deleted offsets {from} to {} before they were copied",
+                        wanted.partition,
+                        until.plus(-1)
+                    );
+                    tracing::warn!(link = &*self.shared.link.name, "{line}");
+                    self.missed.insert(0, line);
+                    self.missed.truncate(PROBLEMS_MAX / 4);
+                }
+                PartVerdict::Stop(reason) => self.stop(*id, reason),
+            }
+        }
+        doubtful
+    }
+
+    async fn compare(&mut self, doubtful: Vec<(PartitionId, Bytes)>) -> LinkResult<()> {
+        if doubtful.is_empty() {
+            return Ok(());
+        }
+        let mirrors = self.shared.mirrors()?;
+        let comparisons: Vec<_> =
+            doubtful.into_iter().map(|(id, batch)| agrees(&mirrors, id, batch)).collect();
+        let mut results = stream::iter(comparisons).buffered(CALLS_AT_ONCE);
+        while let Some(result) = results.next().await {
+            self.progress.note();
+            let (id, agreed) = result?;
+            let Some(partition) = self.partitions.get_mut(&id) else { continue };
+            match agreed {
+                Some(header) => partition.confirm(&header),
+                None => {
+                    let reason = partition.truncation();
+                    self.stop(id, reason);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, id: PartitionId, reason: String) {
+        self.shared.board.stop(id.topic, reason);
+        self.shared.is_plan_stale.notify_one();
+        self.partitions.retain(|other, _| other.topic != id.topic);
+    }
+
+    /// Uploads a full buffer beside others, and one that has lingered after them.
+    fn start_upload(&mut self) {
+        let is_full = self.buffer.bytes() >= OBJECT_BYTES && self.uploads.len() < UPLOADS_MAX;
+        let is_due =
+            self.uploads.is_empty() && self.buffer_due.is_some_and(|due| Instant::now() >= due);
+        if is_full || is_due {
+            self.buffer_due = None;
+            let upload =
+                std::mem::take(&mut self.buffer).upload(self.parts, self.progress, self.lease);
+            self.uploads.push_back(Box::pin(upload));
+        }
+    }
+
+    async fn commit(&mut self, uploaded: Result<AppendCopies, MergeError>) -> Result<(), JobError> {
+        let append = uploaded?;
+        let ends: Vec<(PartitionId, Offset)> = append
+            .output
+            .extents
+            .iter()
+            .map(|one| (one.partition, one.last_offset().plus(1)))
+            .collect();
+        if self.shared.mirrors()?.append(append).await? {
+            for (id, end) in ends {
+                self.partitions.entry(id).and_modify(|partition| partition.committed = end);
+            }
+            return Ok(());
+        }
+        self.uploads = FuturesOrdered::new();
+        self.buffer = CopyBuffer::default();
+        self.buffer_due = None;
+        self.partitions.clear();
+        self.shared.is_plan_stale.notify_one();
+        Ok(())
+    }
+
+    /// Notes the lag, and the errors that have lasted.
+    fn survey(&mut self) {
+        let now = Instant::now();
+        let has_lasted = |since: &Instant| now - *since >= HEALTH_INTERVAL;
+        let lanes = self
+            .brokers
+            .values()
+            .filter(|lane| lane.is_busy)
+            .filter_map(|lane| lane.failing.as_ref());
+        let mut problems: Vec<String> = lanes
+            .filter(|(_, since)| has_lasted(since))
+            .map(|(error, _)| error.to_string())
+            .collect();
+        let mut records: u64 = 0;
+        let mut oldest = Duration::ZERO;
+        for partition in self.partitions.values_mut() {
+            let (behind, time) = partition.lag(now);
+            records = records.saturating_add(behind);
+            oldest = oldest.max(time);
+            if let Some((code, _)) = partition.failing.filter(|(_, since)| has_lasted(since))
+                && problems.len() < PROBLEMS_MAX / 4
+            {
+                problems.push(format!(
+                    "{}: {}",
+                    partition.source,
+                    error_text(code, None).unwrap_or_default()
+                ));
+            }
+        }
+        // A worker that has not reached the source knows less than its predecessor.
+        if !self.plan.brokers.is_empty() {
+            self.shared.board.set_lag(records, oldest);
+        }
+        problems.extend(self.missed.iter().cloned());
+        self.shared.board.set_problems(ProblemSubject::Records, problems);
+    }
+}
+
+/// Compares a batch of the source with the stored records at its last offset. Returns its header if they agree.
+async fn agrees(
+    mirrors: &MirrorService,
+    id: PartitionId,
+    theirs: Bytes,
+) -> LinkResult<(PartitionId, Option<batch::BatchHeader>)> {
+    let header = batch::parse(&theirs).map_err(LinkError::of_source)?;
+    let last = Offset(header.base_offset).plus(header.last_offset_delta.into());
+    let own = match mirrors.read(id, last, 1, IsolationLevel::ReadUncommitted).await {
+        Ok(own) => Bytes::from(own.records.pieces.concat()),
+        // Retention has removed them here, or the topic is gone.
+        Err(error)
+            if matches!(
+                error.kind,
+                ServiceErrorKind::OffsetOutOfRange | ServiceErrorKind::UnknownTopicId
+            ) =>
+        {
+            Bytes::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let is_same = batch::parse(&own).is_ok_and(|own| own.crc == header.crc);
+    let decoded = |batches| DecodedRecords::of(batches, Vec::new()).ok();
+    let is_contradicted =
+        || decoded(&own).zip(decoded(&theirs)).is_none_or(|(own, theirs)| own.contradicts(&theirs));
+    Ok((id, (is_same || !is_contradicted()).then_some(header)))
+}

@@ -1,0 +1,67 @@
+//! One fetch of the copier from one broker of the source.
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use ottla_model::{HostPort, PartitionId};
+use tokio::time::{Instant, sleep_until};
+
+use crate::error::LinkResult;
+use crate::settings::CheckedLink;
+use crate::source::{EARLIEST, FetchTerms, SourceConnection, SourceFetch, SourcePart};
+
+/// A fetch before its start.
+pub struct BrokerFetch {
+    pub link: Arc<CheckedLink>,
+    pub broker: i32,
+    pub address: HostPort,
+    /// That of the last fetch, if it has succeeded.
+    pub connection: Option<SourceConnection>,
+    pub not_before: Instant,
+    pub terms: FetchTerms,
+    pub ids: Vec<PartitionId>,
+    /// One for each id.
+    pub wanted: Vec<SourceFetch>,
+}
+
+impl BrokerFetch {
+    /// Returns itself, and a part for each partition. One whose offset is out of range has the source's log start.
+    pub async fn run(mut self) -> (Self, LinkResult<Vec<SourcePart>>) {
+        sleep_until(self.not_before).await;
+        let parts = self.parts().await;
+        (self, parts)
+    }
+
+    async fn parts(&mut self) -> LinkResult<Vec<SourcePart>> {
+        let mut connection =
+            match self.connection.take().filter(|open| *open.address() == self.address) {
+                Some(connection) => connection,
+                None => {
+                    SourceConnection::open(&self.link, std::slice::from_ref(&self.address)).await?
+                }
+            };
+        let mut parts = connection.fetch(&self.wanted, self.terms).await?;
+        let is_outside =
+            |part: &SourcePart| part.error_code == ResponseError::OffsetOutOfRange.code();
+        let outside = self.wanted.iter().zip(&parts).filter(|(_, part)| is_outside(part));
+        let outside: Vec<_> = outside.map(|(wanted, _)| wanted.partition.clone()).collect();
+        if !outside.is_empty() {
+            let starts = connection.offsets(&outside, EARLIEST).await?;
+            // The offsets are by name, and the topic may be a new one by now.
+            let mut names: Vec<&str> = outside.iter().map(|one| &*one.topic.name).collect();
+            names.dedup();
+            let present = connection.metadata(Some(&names)).await?.topics;
+            let parts = parts.iter_mut().filter(|part| is_outside(part));
+            for ((part, start), partition) in parts.zip(starts).zip(&outside) {
+                let topic = &partition.topic;
+                let is_same = present.get(&topic.name).is_some_and(|now| now.id == topic.id);
+                match start.ok().filter(|_| is_same) {
+                    Some(start) => part.log_start = start,
+                    None => part.error_code = ResponseError::LeaderNotAvailable.code(),
+                }
+            }
+        }
+        self.connection = Some(connection);
+        Ok(parts)
+    }
+}

@@ -1,0 +1,159 @@
+//! The job of a link: loops that run side by side while one node has the lease.
+//!
+//! | Module | Loop |
+//! | --- | --- |
+//! | `topics` | creates, grows, configures and stops mirrors; publishes the topics to copy |
+//! | `copier`, `partition`, `fetcher` | copies records |
+//! | `offsets` | copies the offsets of groups |
+//! | `health` | stores the lag and the problems as the job's checkpoint |
+//!
+//! An error of the source ends no loop: each repeats its round, and the checkpoint has the reason. An error of this cluster
+//! in the copier ends the step, and the next one begins from the committed ends.
+
+mod copier;
+mod fetcher;
+mod health;
+mod offsets;
+mod partition;
+mod topics;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use ottla_control_api::{LINK_JOB_KIND, LinkHealth};
+use ottla_env::delay;
+use ottla_format::command::WorkOwner;
+use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
+use ottla_model::{AclOperation, HostPort};
+use ottla_service::{MirrorService, Service};
+use ottla_storage::merge::{MergeLease, MergeParts};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use self::copier::Copier;
+use self::health::HealthBoard;
+use crate::error::{LinkError, LinkResult};
+use crate::inventory::MirroredTopic;
+use crate::limits::PAUSE_PER_WORK;
+use crate::sealing::LinkSecret;
+use crate::settings::{CheckedLink, StoredLink};
+
+/// A node asks for a further link so much later for each one that it runs. So links spread over the nodes.
+const HANDICAP_PER_LINK: Duration = Duration::from_secs(3);
+
+/// The handicap grows for this many links.
+const HANDICAPS_MAX: u32 = 5;
+
+/// The job of links, on a node with a broker.
+pub fn link_job(service: Weak<Service>, parts: MergeParts, secret: LinkSecret) -> JobKind {
+    let terms = JobTerms {
+        back_off_max: Duration::from_secs(10),
+        lease_min: Duration::from_secs(60),
+        writes_objects: true,
+        ..JobTerms::new(LINK_JOB_KIND, Duration::from_millis(500))
+    };
+    let running = Arc::<AtomicU32>::default();
+    JobKind::new(terms, move |progress| LinkJob {
+        service: Weak::clone(&service),
+        parts: parts.clone(),
+        secret: secret.clone(),
+        progress,
+        lease: None,
+        running: Arc::clone(&running),
+    })
+}
+
+struct LinkJob {
+    service: Weak<Service>,
+    parts: MergeParts,
+    secret: LinkSecret,
+    progress: JobProgress,
+    lease: Option<MergeLease>,
+    /// The number of links that this node runs.
+    running: Arc<AtomicU32>,
+}
+
+/// Counts a link as running until it is dropped.
+struct RunningLink(Arc<AtomicU32>);
+
+impl Drop for RunningLink {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The topics to copy, and the brokers that lead them.
+#[derive(Debug, Default)]
+struct CopyPlan {
+    brokers: BTreeMap<i32, HostPort>,
+    topics: Vec<MirroredTopic>,
+}
+
+/// The parts that the loops of one step share.
+struct LinkRun {
+    link: Arc<CheckedLink>,
+    service: Weak<Service>,
+    owner: WorkOwner,
+    plan: watch::Sender<Arc<CopyPlan>>,
+    /// Asks for the next plan now.
+    is_plan_stale: Notify,
+    board: HealthBoard,
+}
+
+#[async_trait]
+impl Job for LinkJob {
+    async fn acquire(&mut self, run: &mut JobRun) -> Result<bool, JobError> {
+        if run.lease().is_none() {
+            delay(HANDICAP_PER_LINK * self.running.load(Ordering::Relaxed).min(HANDICAPS_MAX))
+                .await;
+        }
+        Ok(run.acquire(run.job()).await?.lease().is_some())
+    }
+
+    async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
+        let definition = run.definition().expect("a link is a stored job");
+        let link = StoredLink::decode(&definition.spec)?.open(&definition.name, &self.secret)?;
+        let shared = LinkRun {
+            link: Arc::new(link),
+            service: Weak::clone(&self.service),
+            owner: definition.owner.clone().ok_or(LinkError::invalid("the link has no owner"))?,
+            plan: watch::Sender::default(),
+            is_plan_stale: Notify::new(),
+            board: HealthBoard::new(LinkHealth::decode(run.checkpoint())),
+        };
+        shared.mirrors()?;
+        let lease = MergeLease::of_run(run, &mut self.lease).ok_or(JobError::LeaseOver)?;
+        self.running.fetch_add(1, Ordering::Relaxed);
+        let _running = RunningLink(Arc::clone(&self.running));
+        let copier = Copier::new(&shared, &self.parts, &self.progress, lease);
+        tokio::select! {
+            biased;
+            error = Box::pin(health::report(&shared, run)) => Err(error),
+            never = Box::pin(topics::follow(&shared)) => never,
+            never = Box::pin(offsets::follow(&shared)) => never,
+            error = Box::pin(copier.run()) => Err(error),
+        }
+    }
+}
+
+impl LinkRun {
+    /// The operations on this cluster, while the link's owner is its administrator.
+    fn mirrors(&self) -> LinkResult<MirrorService> {
+        let service = self.service.upgrade().ok_or(LinkError::invalid("the node stops"))?;
+        let caller = service.caller_for(&self.owner, LINK_JOB_KIND)?;
+        service.mirrors(&caller, AclOperation::Alter).map_err(|_| {
+            LinkError::invalid(format!(
+                "its owner {} lacks ALTER on the cluster: create it again with --replace",
+                self.owner.principal
+            ))
+        })
+    }
+}
+
+/// The pause after a round that has begun at this time.
+fn pause_after(began: Instant, interval: Duration) -> Duration {
+    interval.max(began.elapsed() * PAUSE_PER_WORK).min(interval * 30)
+}

@@ -1,0 +1,252 @@
+//! The copier's rules for one partition, without I/O.
+//!
+//! # A source that truncates
+//!
+//! After an unclean election or a restore, a source can have other records at offsets that are copied, and may have grown
+//! past them before anybody looks. So a partition is *unverified* after every start, error and change of the leader epoch.
+//! Its next fetch then begins at the last copied offset, and the copy continues only if that batch is the one that is here.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use ottla_control_api::MirrorPosition;
+use ottla_model::{Offset, PartitionId, TimestampMs};
+use ottla_storage::merge::{CopyBuffer, CopyEnd};
+use ottla_wire::batch::BatchHeader;
+use ottla_wire::fetched::end_of;
+use tokio::time::Instant;
+
+use crate::limits::SHORTER_SOURCE_MAX;
+use crate::source::{SourcePart, SourcePartition};
+
+/// A partition that the copier follows.
+pub struct FollowedPartition {
+    pub source: SourcePartition,
+    /// `false`: it only waits for the commit of its buffered records.
+    is_planned: bool,
+    pub end: CopyEnd,
+    /// The end that the state has.
+    pub committed: Offset,
+    last: LastBatch,
+    /// The highest leader epoch in the source's batches.
+    leader_epoch: Option<i32>,
+    pub is_verified: bool,
+    /// The source's log start and high watermark in the last response.
+    seen: [Offset; 2],
+    /// A high watermark that is not committed here, with the time at which it was seen.
+    awaited: Option<(Offset, Instant)>,
+    /// The time since which the source ends before the copy.
+    shorter_since: Option<Instant>,
+    /// The error of the last response, and the time since which there are errors.
+    pub failing: Option<(i16, Instant)>,
+}
+
+/// The knowledge of the last copied batch.
+#[derive(Clone, Copy)]
+enum LastBatch {
+    /// The largest timestamp of its extent, which is usually its own.
+    Stored(TimestampMs),
+    Checksum(u32),
+}
+
+/// The next step after a response.
+#[derive(Debug, PartialEq, Eq)]
+pub enum PartVerdict {
+    Continue,
+    /// The source has refused. Its metadata may have changed.
+    Retry,
+    /// The caller compares this batch with the one that is stored, and verifies the partition if they agree.
+    Compare(Bytes),
+    /// The source has deleted these offsets before they were copied.
+    Missed([Offset; 2]),
+    /// The topic cannot follow, for this reason.
+    Stop(String),
+}
+
+impl FollowedPartition {
+    pub fn new(source: SourcePartition, position: &MirrorPosition, segment_ms: i64) -> Self {
+        let offset = position.bounds.high_watermark;
+        let is_empty = position.bounds.log_start == offset && position.open.is_empty();
+        Self {
+            source,
+            is_planned: true,
+            end: CopyEnd {
+                offset,
+                is_empty,
+                open: position.open.iter().copied().collect(),
+                segment_ms,
+            },
+            committed: offset,
+            last: LastBatch::Stored(position.last_timestamp),
+            leader_epoch: None,
+            is_verified: false,
+            seen: [offset; 2],
+            awaited: None,
+            shorter_since: None,
+            failing: None,
+        }
+    }
+
+    /// The same in a later plan.
+    pub fn moved_to(self, source: SourcePartition) -> Self {
+        let is_verified = self.is_verified && self.leader() == Some(source.leader());
+        Self { source, is_planned: true, is_verified, ..self }
+    }
+
+    /// The same after it has left the plan.
+    pub fn unplanned(self) -> Self {
+        Self { is_planned: false, ..self }
+    }
+
+    /// The broker to fetch from.
+    pub fn leader(&self) -> Option<i32> {
+        self.is_planned.then(|| self.source.leader())
+    }
+
+    /// The offset of its next fetch.
+    pub fn wanted(&self) -> Offset {
+        let looks_back = !self.is_verified && !self.end.is_empty;
+        self.end.offset.plus(-i64::from(looks_back))
+    }
+
+    /// The offsets that are not committed here, and the time for which the oldest of them has been known.
+    pub fn lag(&mut self, now: Instant) -> (u64, Duration) {
+        let [start, end] = self.seen;
+        self.awaited.take_if(|(awaited, _)| *awaited <= self.committed || end <= self.committed);
+        let records = end.0.saturating_sub(start.max(self.committed).0).max(0).unsigned_abs();
+        if records > 0 {
+            self.awaited.get_or_insert((end, now));
+        }
+        (records, self.awaited.map_or(Duration::ZERO, |(_, since)| now - since))
+    }
+
+    /// Takes the response to a fetch at [`Self::wanted`].
+    pub fn accept(
+        &mut self,
+        id: PartitionId,
+        part: &SourcePart,
+        buffer: &mut CopyBuffer,
+    ) -> PartVerdict {
+        let is_outside = part.error_code == ResponseError::OffsetOutOfRange.code();
+        if part.error_code != 0 && !is_outside {
+            self.is_verified = false;
+            let since = self.failing.map_or_else(Instant::now, |(_, since)| since);
+            self.failing = Some((part.error_code, since));
+            return PartVerdict::Retry;
+        }
+        self.failing = None;
+        let verdict = match is_outside {
+            true if part.log_start > self.wanted() => self.skip_to(id, part.log_start, buffer),
+            true => Ok(self.note_shorter_source()),
+            false if part.high_watermark < self.end.offset => Ok(self.note_shorter_source()),
+            false => self.copy(id, part, buffer),
+        };
+        verdict
+            .unwrap_or_else(|reason| PartVerdict::Stop(format!("partition {}: {reason}", id.index)))
+    }
+
+    fn note_shorter_source(&mut self) -> PartVerdict {
+        self.is_verified = false;
+        match self.shorter_since.get_or_insert_with(Instant::now).elapsed() < SHORTER_SOURCE_MAX {
+            true => PartVerdict::Retry,
+            false => PartVerdict::Stop(self.truncation()),
+        }
+    }
+
+    /// The reason to stop when the source lacks copied records, or has others in their place.
+    pub fn truncation(&self) -> String {
+        format!(
+            "partition {}: the source has truncated records that are copied, below offset {}",
+            self.source.index, self.end.offset
+        )
+    }
+
+    fn skip_to(
+        &mut self,
+        id: PartitionId,
+        log_start: Offset,
+        buffer: &mut CopyBuffer,
+    ) -> Result<PartVerdict, String> {
+        let before = self.end.offset;
+        buffer.skip_to(id, &mut self.end, log_start)?;
+        self.is_verified = true;
+        self.shorter_since = None;
+        self.last = LastBatch::Stored(TimestampMs::NONE);
+        Ok(match Offset::ZERO < before && before < log_start {
+            true => PartVerdict::Missed([before, log_start]),
+            false => PartVerdict::Continue,
+        })
+    }
+
+    fn copy(
+        &mut self,
+        id: PartitionId,
+        part: &SourcePart,
+        buffer: &mut CopyBuffer,
+    ) -> Result<PartVerdict, String> {
+        self.shorter_since = None;
+        self.seen = [part.log_start, part.high_watermark];
+        self.is_verified |= self.end.is_empty;
+        for (place, batch) in part.batches().enumerate() {
+            let (header, bytes) = batch?;
+            let has_new_epoch = self.leader_epoch.is_some_and(|known| known < header.leader_epoch);
+            self.leader_epoch = self.leader_epoch.max(Some(header.leader_epoch));
+            if self.is_verified && place == 0 && has_new_epoch {
+                self.is_verified = false;
+                return Ok(PartVerdict::Continue);
+            }
+            let is_copied = end_of(&header) <= self.end.offset.0;
+            if !self.is_verified {
+                if end_of(&header) < self.end.offset.0 {
+                    continue;
+                }
+                if let Some(verdict) = self.verify(&header, &bytes) {
+                    return Ok(verdict);
+                }
+            }
+            if !is_copied {
+                buffer.push(id, &mut self.end, &bytes, part.log_start)?;
+            }
+            self.last = LastBatch::Checksum(header.crc);
+        }
+        let has_ended_all = part.log_start < part.high_watermark
+            && part.last_stable == part.high_watermark
+            && self.end.offset == part.high_watermark;
+        if self.is_verified && has_ended_all && !self.end.open.is_empty() {
+            return Err(
+                "the source has compacted the end of a transaction before it was copied".to_owned()
+            );
+        }
+        Ok(PartVerdict::Continue)
+    }
+
+    /// Looks at the first batch that reaches the last copied offset. `None`: the partition is verified.
+    fn verify(&mut self, header: &BatchHeader, bytes: &Bytes) -> Option<PartVerdict> {
+        // Key compaction has removed the last batch there.
+        let is_gone = header.base_offset >= self.end.offset.0 || header.record_count == 0;
+        if !is_gone && end_of(header) > self.end.offset.0 {
+            return Some(PartVerdict::Stop(self.truncation()));
+        }
+        self.is_verified = is_gone
+            || match self.last {
+                LastBatch::Stored(time) => {
+                    time.0 == header.max_timestamp && time != TimestampMs::NONE
+                }
+                LastBatch::Checksum(crc) => crc == header.crc,
+            };
+        match self.is_verified {
+            true => None,
+            false if self.committed < self.end.offset => Some(PartVerdict::Retry),
+            false => Some(PartVerdict::Compare(bytes.clone())),
+        }
+    }
+
+    /// The stored batch agrees with this one of the source.
+    pub fn confirm(&mut self, header: &BatchHeader) {
+        self.last = LastBatch::Checksum(header.crc);
+    }
+}
+
+#[cfg(test)]
+mod tests;
