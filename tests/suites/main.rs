@@ -22,6 +22,7 @@ mod identity;
 mod kill;
 mod late_requests;
 mod library;
+mod links;
 mod metrics;
 mod objects;
 mod operate;
