@@ -17,6 +17,9 @@ use crate::source::KnownTopic;
 /// A level that costs little time, for gzip and zstd.
 const COMPRESSION_LEVEL: i32 = 3;
 
+/// The usual bytes of a record's lengths, offset and timestamp.
+const RECORD_OVERHEAD_BYTES: usize = 12;
+
 /// The first records that a partition waits for.
 pub(super) struct OutgoingBatch {
     pub partition: PartitionKey,
@@ -79,7 +82,7 @@ impl PendingRecords {
             let producer = producer_of(&partition);
             let mut stamp =
                 BatchStamp { producer, is_transactional, base_time, max_time: base_time };
-            let mut builder = BatchBuilder::default();
+            let mut builder = BatchBuilder::with_capacity(self.expected_bytes(places));
             let mut count = 0;
             for place in places {
                 let time = self.time_of(*place);
@@ -123,6 +126,19 @@ impl PendingRecords {
     /// Makes later batches shorter than one that the topic has refused.
     pub fn shrink(&mut self, batch: &OutgoingBatch) {
         self.batch_bytes_max = self.batch_bytes_max.min(batch.bytes.len()) / 2;
+    }
+
+    /// The size of the next batch of these records. A buffer that grows would be copied, and mapped anew.
+    fn expected_bytes(&self, places: &VecDeque<usize>) -> usize {
+        let mut bytes = 0;
+        for record in places.iter().map(|place| &self.records[*place]) {
+            let parts = [&record.key, &record.value].into_iter().flatten();
+            bytes += RECORD_OVERHEAD_BYTES + parts.map(Bytes::len).sum::<usize>();
+            if bytes >= self.batch_bytes_max {
+                return self.batch_bytes_max;
+            }
+        }
+        bytes
     }
 
     fn time_of(&self, place: usize) -> TimestampMs {
