@@ -64,6 +64,16 @@ impl ConnectWorker {
         Self::spawn_with(scratch, 1, bootstrap, logins, token_url)
     }
 
+    /// Starts the only worker for a cluster of one broker. Its sinks read committed records.
+    pub fn spawn_alone(scratch: &Scratch, bootstrap: &str) -> Result<Self> {
+        let settings = "\
+            config.storage.replication.factor=1\n\
+            offset.storage.replication.factor=1\n\
+            status.storage.replication.factor=1\n\
+            consumer.isolation.level=read_committed\n";
+        Self::spawn_with(scratch, 1, bootstrap, settings, "")
+    }
+
     /// Starts the worker `id` with exactly-once sources. The others take its tasks six seconds after it has frozen.
     pub fn spawn_exactly_once(scratch: &Scratch, id: usize, bootstrap: &str) -> Result<Self> {
         let settings = "exactly.once.source.support=enabled\nsession.timeout.ms=6000\nheartbeat.interval.ms=500\n";

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -116,6 +116,13 @@ impl Kafka {
         Ok(node)
     }
 
+    /// Ends a server of [`Self::start_short_lived`] with `kill -9`, starts it again, and waits until it answers.
+    pub async fn kill_and_restart(&mut self, scratch: &Scratch) -> Result<()> {
+        self.process.kill().await?;
+        self.process = spawn(scratch, 1, &jvm::SHORT_LIVED)?;
+        Self::until_ready(std::slice::from_mut(self)).await
+    }
+
     async fn until_ready(cluster: &mut [Self]) -> Result<()> {
         let nodes = cluster.len();
         let begin = Instant::now();
@@ -186,15 +193,24 @@ async fn start(
     properties: &str,
     jvm_flags: &[&str],
 ) -> Result<Process> {
-    let settings = &scratch.path().join(format!("kafka-{id}.properties"));
+    let settings = &settings_file(scratch, id);
     fs::write(settings, properties)?;
     let classes = format!("{}/*", tool("kafka")?.display());
     let mut format = Command::new("java");
     format.args(jvm::SHORT_LIVED).args(["-cp", &classes, "kafka.tools.StorageTool", "format"]);
     format.args(["-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c"]).arg(settings);
     run(format, READY_WITHIN).await.context("format Kafka's data folder")?;
+    spawn(scratch, id, jvm_flags)
+}
 
+fn settings_file(scratch: &Scratch, id: usize) -> PathBuf {
+    scratch.path().join(format!("kafka-{id}.properties"))
+}
+
+/// Starts the process of a node whose data folder is formatted.
+fn spawn(scratch: &Scratch, id: usize, jvm_flags: &[&str]) -> Result<Process> {
+    let classes = format!("{}/*", tool("kafka")?.display());
     let mut command = Command::new("java");
-    command.args(jvm_flags).args(["-cp", &classes, "kafka.Kafka"]).arg(settings);
+    command.args(jvm_flags).args(["-cp", &classes, "kafka.Kafka"]).arg(settings_file(scratch, id));
     Process::start("kafka", command, &scratch.path().join(format!("kafka-{id}.log")))
 }
