@@ -68,14 +68,7 @@ impl Links {
         let mut made = Box::pin(plan::make(&mut SourceCluster::new(&link), &mirrors)).await?;
         let spec = definition.stored(&made.plan.source_cluster, &self.secret)?.encode()?;
         let present = mirrors.links(Some(&link.name)).await?.pop();
-        let is_equal = present.as_ref().is_some_and(|(_, status)| {
-            let stored = &status.entry.definition;
-            let has_owner = stored.owner.as_ref().is_some_and(|owner| {
-                let owner = self.service.caller_for(owner, LINK_JOB_KIND);
-                owner.is_ok_and(|owner| self.service.mirrors(&owner, AclOperation::Alter).is_ok())
-            });
-            stored.spec == spec && has_owner
-        });
+        let is_equal = present.as_ref().is_some_and(|(_, status)| self.runs_as(status, &spec));
         if present.is_some() && !is_equal && !options.replace {
             let message =
                 format!("link {} exists with another definition: pass --replace", link.name);
@@ -106,6 +99,29 @@ impl Links {
             self.service.set_job_paused(caller, job, false).await?;
         }
         Ok(CreatedLink { is_changed: !is_equal || is_reversed, plan: made.plan })
+    }
+
+    /// Whether a link exists with this definition, credentials included. The source is not asked.
+    pub async fn exists(
+        &self,
+        caller: &Caller,
+        definition: &LinkDefinition,
+    ) -> Result<bool, LinkError> {
+        let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
+        let name = definition.check()?.name;
+        let Some((_, status)) = mirrors.links(Some(&name)).await?.pop() else { return Ok(false) };
+        let cluster = StoredLink::decode(&status.entry.definition.spec)?.cluster;
+        Ok(self.runs_as(&status, &definition.stored(&cluster, &self.secret)?.encode()?))
+    }
+
+    /// Whether a link's job has this specification, and an owner who may still run it.
+    fn runs_as(&self, job: &JobStatus, spec: &[u8]) -> bool {
+        let stored = &job.entry.definition;
+        let has_owner = stored.owner.as_ref().is_some_and(|owner| {
+            let owner = self.service.caller_for(owner, LINK_JOB_KIND);
+            owner.is_ok_and(|owner| self.service.mirrors(&owner, AclOperation::Alter).is_ok())
+        });
+        stored.spec == spec && has_owner
     }
 
     /// Pauses a link, or resumes it. Its topics stay read-only.
