@@ -34,6 +34,13 @@ const _: () = assert!(
 /// The time for an operation of the API, so that its error still fits into the connection's life.
 pub const OPERATION_TIME_MAX: Duration = Duration::from_secs(9);
 
+/// The time for an operation on links, by which its connection lives longer. It may ask a distant source about
+/// thousands of topics, and a promotion watches that source for some seconds.
+pub const LINK_OPERATION_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// Concurrent operations on links that ask a source. A step of a verification holds some tens of MiB.
+pub const LINK_TURNS: usize = 8;
+
 /// Concurrent operations that list topics, groups or clients, or read records. Findings need no turn.
 pub const OPERATION_TURNS: usize = 4;
 

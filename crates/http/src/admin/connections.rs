@@ -7,7 +7,9 @@
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
 use hyper::Request;
@@ -27,6 +29,7 @@ use super::routes::router;
 use super::{LOG_TARGET, Shared};
 use crate::limits::{
     ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX,
+    LINK_OPERATION_TIME_MAX,
 };
 
 /// The routes of a port.
@@ -43,6 +46,20 @@ pub(super) enum PortPurpose {
 pub(super) struct AdminClient {
     pub peer: HttpPeer,
     pub port: PortPurpose,
+}
+
+/// Whether a connection outlives [`ADMIN_CONNECTION_TIME_MAX`]. Only an admitted operation on links extends it.
+#[derive(Clone, Default)]
+pub(super) struct ConnectionLife(Arc<AtomicBool>);
+
+impl ConnectionLife {
+    pub fn extend(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn is_extended(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// The parts that the connections of a port share.
@@ -77,8 +94,13 @@ impl AdminPort {
     }
 
     async fn answer_in_time(self: Arc<Self>, socket: Socket, client: SocketAddr) {
-        let answer = self.answer(socket, client.ip().to_canonical());
-        match timeout(ADMIN_CONNECTION_TIME_MAX, answer).await {
+        let life = ConnectionLife::default();
+        let mut answer = pin!(self.answer(socket, client.ip().to_canonical(), life.clone()));
+        let mut answered = timeout(ADMIN_CONNECTION_TIME_MAX, &mut answer).await;
+        if answered.is_err() && life.is_extended() {
+            answered = timeout(LINK_OPERATION_TIME_MAX, answer).await;
+        }
+        match answered {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::debug!(target: LOG_TARGET, %client, error, "an admin connection failed");
@@ -88,13 +110,19 @@ impl AdminPort {
     }
 
     /// Answers one request.
-    async fn answer(&self, socket: Socket, address: IpAddr) -> Result<(), String> {
+    async fn answer(
+        &self,
+        socket: Socket,
+        address: IpAddr,
+        life: ConnectionLife,
+    ) -> Result<(), String> {
         let accepted = HttpPeer::accept(self.acceptor.as_ref(), socket, address).await;
         let (socket, peer) = accepted.map_err(|error| error.to_string())?;
         let client = AdminClient { peer, port: self.purpose };
         let routes = TowerToHyperService::new(self.router.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(client.clone());
+            request.extensions_mut().insert(life.clone());
             routes.call(request)
         });
         let mut builder = http1::Builder::new();

@@ -30,6 +30,7 @@ use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
+use ottla_links::LinkSecret;
 use ottla_model::admin_port::{COMMAND_HEADER, TUNNEL_PROTOCOL};
 use ottla_monitor::observer::Observer;
 use ottla_monitor::{ClusterReporter, ControllerRoll};
@@ -92,6 +93,7 @@ struct ReportSources {
     observer: OnceLock<Arc<Observer>>,
     service: OnceLock<Weak<Service>>,
     registry: OnceLock<Weak<Registry>>,
+    link_secret: OnceLock<LinkSecret>,
 }
 
 /// The reason why a request has no result, with its status.
@@ -166,6 +168,11 @@ impl Admin {
     /// Answers questions about schemas, and decodes records, from now on.
     pub fn set_registry(&self, registry: Weak<Registry>) {
         self.sources.registry.get_or_init(|| registry);
+    }
+
+    /// Serves the operations on links from now on.
+    pub fn set_link_secret(&self, secret: LinkSecret) {
+        self.sources.link_secret.get_or_init(|| secret);
     }
 
     /// Closes the listener and its connections.

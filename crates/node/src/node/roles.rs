@@ -185,6 +185,8 @@ impl Node {
         if let Some(broker) = &self.broker {
             own.set_service(broker.weak_service());
             self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
+            let link_secret = &context.options.jobs.link_secret;
+            self.admin.iter().for_each(|admin| admin.set_link_secret(link_secret.clone()));
             let registry = self.registry.insert(Arc::new(Registry::new(broker.service().clone())));
             self.admin.iter().for_each(|admin| admin.set_registry(Arc::downgrade(registry)));
             self.schema_validator = Some(install_validator(registry));

@@ -2,7 +2,7 @@
 //!
 //! An operation is a function from an input type to an output type, and a row in `table`. Dispatch, rights and the
 //! OpenAPI file all follow from that row. Names are in the query or the body, never in the path: a group may be
-//! called `..`.
+//! called `..`. The exception is the name of a link, whose characters are all safe there.
 //!
 //! Operations on topics, groups, users and schemas call the broker's service layer as the request's user, so Kafka's ACLs and
 //! quotas apply. A read ends with its user's credential.
@@ -10,6 +10,7 @@
 mod cluster;
 mod error;
 mod groups;
+mod links;
 mod list;
 mod login;
 mod newest;
@@ -30,6 +31,7 @@ mod topics;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use axum::body::to_bytes;
 use axum::extract::Request;
@@ -44,13 +46,13 @@ use tokio::time::timeout;
 
 use self::error::{ApiError, ApiResult};
 use self::table::{ApiOperation, ApiRight, OPERATIONS};
-use super::connections::AdminClient;
+use super::connections::{AdminClient, ConnectionLife};
 use super::gate::{AdminRequest, AdminRight};
 use super::user::AdminUser;
 use super::{COMMAND_HEADER, Shared, handlers};
 use crate::limits::{
-    BODY_BYTES_MAX, LOGIN_TURNS, OPEN_BODY_BYTES_MAX, OPERATION_TIME_MAX, OPERATION_TURNS,
-    QUOTA_WAIT_MAX,
+    BODY_BYTES_MAX, LINK_OPERATION_TIME_MAX, LINK_TURNS, LOGIN_TURNS, OPEN_BODY_BYTES_MAX,
+    OPERATION_TIME_MAX, OPERATION_TURNS, QUOTA_WAIT_MAX,
 };
 
 pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList};
@@ -62,18 +64,19 @@ const NO_BROKER: &str = "no broker runs on this node; use the admin port of a br
 
 const CREDENTIAL_ENDED: &str = "the credential has ended during the request; log in again";
 
-/// The turns of operations, which go round the users. None is held beyond [`OPERATION_TIME_MAX`].
+/// The turns of operations, which go round the users. None is held beyond the time of its operation.
 pub(super) struct ApiTurns {
     lists: FairSemaphore,
     logins: FairSemaphore,
     /// One batch is decompressed at a time.
     decoding: FairSemaphore,
+    links: FairSemaphore,
 }
 
 impl Default for ApiTurns {
     fn default() -> Self {
         let [lists, logins, decoding] = [OPERATION_TURNS, LOGIN_TURNS, 1].map(FairSemaphore::new);
-        Self { lists, logins, decoding }
+        Self { lists, logins, decoding, links: FairSemaphore::new(LINK_TURNS) }
     }
 }
 
@@ -81,6 +84,8 @@ impl Default for ApiTurns {
 struct ApiCall {
     shared: Shared,
     operation: &'static ApiOperation,
+    /// The `{name}` of the path; empty without one.
+    name: String,
     client: AdminClient,
     headers: HeaderMap,
     user: AdminUser,
@@ -88,7 +93,7 @@ struct ApiCall {
 
 pub(super) async fn serve(shared: Shared, request: Request) -> Response {
     let at_path: Vec<_> =
-        OPERATIONS.iter().filter(|one| one.path() == request.uri().path()).collect();
+        OPERATIONS.iter().filter(|one| one.name_in(request.uri().path()).is_some()).collect();
     let Some(operation) = at_path.iter().find(|one| one.method() == request.method()) else {
         if at_path.is_empty() {
             return ApiError::new(StatusCode::NOT_FOUND, "no such operation; see /v1/openapi.json")
@@ -99,10 +104,15 @@ pub(super) async fn serve(shared: Shared, request: Request) -> Response {
             ApiError::new(StatusCode::METHOD_NOT_ALLOWED, format!("this path takes {allowed}"));
         return ([(header::ALLOW, allowed)], error).into_response();
     };
-    match timeout(OPERATION_TIME_MAX, run(shared, operation, request)).await {
+    match timeout(operation.time_max(), run(shared, operation, request)).await {
         Ok(Ok(json)) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
         Ok(Err(error)) => error.into_response(),
-        Err(_) if matches!(operation.right, ApiRight::Change | ApiRight::Write) => {
+        Err(_)
+            if matches!(
+                operation.right,
+                ApiRight::Change | ApiRight::Write | ApiRight::Link(AdminRight::Alter(_))
+            ) =>
+        {
             let message = "timed out; the change may or may not be made, so check before you retry";
             ApiError::from(message.to_owned()).into_response()
         }
@@ -120,7 +130,8 @@ async fn run(
     let (mut head, body) = request.into_parts();
     let client = head.extensions.remove().expect("a connection names its client");
     let user = AdminUser::anonymous();
-    let mut call = ApiCall { shared, operation, client, headers: head.headers, user };
+    let name = operation.name_in(head.uri.path()).unwrap_or_default().to_owned();
+    let mut call = ApiCall { shared, operation, name, client, headers: head.headers, user };
     let entry = call.admit().await?;
     let max = if operation.has_header() { BODY_BYTES_MAX } else { OPEN_BODY_BYTES_MAX };
     let too_long =
@@ -134,6 +145,10 @@ async fn run(
     }
     let entry = match operation.right {
         ApiRight::Session(_) => entry,
+        ApiRight::Link(_) => {
+            head.extensions.get().into_iter().for_each(ConnectionLife::extend);
+            if call.name.is_empty() { entry } else { entry.with("link", &call.name) }
+        }
         _ => entry.with("input", String::from_utf8_lossy(&input)),
     };
     let ended = call.shared.gate.until_ended(&call.user, call.client.peer.certificate.as_deref());
@@ -160,7 +175,7 @@ impl ApiCall {
 
     /// Finds the user, and checks the operation's right.
     async fn admit(&mut self) -> ApiResult<AuditEntry> {
-        use ApiRight::{ByAcl, Change, Cluster, Login, Open, Records, Session, Write};
+        use ApiRight::{ByAcl, Change, Cluster, Link, Login, Open, Records, Session, Write};
         let (gate, right) = (&self.shared.gate, self.operation.right);
         match right {
             Open | Login => gate.check_origin(self.request())?,
@@ -173,7 +188,9 @@ impl ApiCall {
                 "console.enabled is false on this node"
             }
             // This port would bypass the logins of the Kafka listeners.
-            ByAcl | Records | Change | Write if security.is_audited && security.login.is_none() => {
+            ByAcl | Records | Change | Write | Link(_)
+                if security.is_audited && security.login.is_none() =>
+            {
                 "this node has security, and its admin port has no logins; set admin.authentication"
             }
             _ if is_change && self.is_read_only() => {
@@ -182,7 +199,9 @@ impl ApiCall {
             Change | Write if !self.headers.contains_key(COMMAND_HEADER) => {
                 "this request needs the header ottla-command, with any value"
             }
-            Cluster(right) => return Ok(gate.grant(self.request(), &self.user, right)?),
+            Cluster(right) | Link(right) => {
+                return Ok(gate.grant(self.request(), &self.user, right)?);
+            }
             Session(action) => return Ok(gate.audit(self.request(), &self.user, action)),
             _ => return Ok(AuditEntry::disabled()),
         };
@@ -250,7 +269,17 @@ impl ApiOperation {
     fn has_header(&self) -> bool {
         matches!(
             self.right,
-            ApiRight::Change | ApiRight::Write | ApiRight::Cluster(AdminRight::Alter(_))
+            ApiRight::Change
+                | ApiRight::Write
+                | ApiRight::Cluster(AdminRight::Alter(_))
+                | ApiRight::Link(AdminRight::Alter(_))
         )
+    }
+
+    fn time_max(&self) -> Duration {
+        match self.right {
+            ApiRight::Link(_) => LINK_OPERATION_TIME_MAX,
+            _ => OPERATION_TIME_MAX,
+        }
     }
 }

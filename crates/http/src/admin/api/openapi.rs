@@ -56,6 +56,11 @@ fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Valu
     let error = json!({"$ref": "#/components/responses/Error"});
     let mut parameters =
         if operation.has_body() { Vec::new() } else { query_parameters(input.as_value()) };
+    if operation.has_name() {
+        parameters.push(
+            json!({"name": "name", "in": "path", "required": true, "schema": {"type": "string"}}),
+        );
+    }
     if operation.has_header() {
         parameters.push(json!({"name": COMMAND_HEADER, "in": "header", "required": true, "schema": {"type": "string"}}));
     }
@@ -66,7 +71,8 @@ fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Valu
         "responses": {"200": {"description": "Success.", "content": content(&output)}, "4XX": error, "503": error},
     });
     if operation.has_body() {
-        described["requestBody"] = json!({"required": true, "content": content(&input)});
+        described["requestBody"] =
+            json!({"required": !operation.has_name(), "content": content(&input)});
     }
     if matches!(operation.right, ApiRight::Open | ApiRight::Login) {
         described["security"] = json!([]);

@@ -6,9 +6,9 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-use self::ApiRight::{ByAcl, Change, Cluster, Login, Open, Records, Session, User, Write};
+use self::ApiRight::{ByAcl, Change, Cluster, Link, Login, Open, Records, Session, User, Write};
 use super::{
-    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, produce, records, reset,
+    ApiCall, ApiError, ApiResult, cluster, groups, links, login, openapi, produce, records, reset,
     schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{self, Alter, Describe};
@@ -26,6 +26,8 @@ pub(super) enum ApiRight {
     Session(&'static str),
     /// A right on the cluster.
     Cluster(AdminRight),
+    /// The same, for an operation on links. It has more time, and its input is in no audit entry.
+    Link(AdminRight),
     /// The service layer checks each resource.
     ByAcl,
     /// The same, for a read of records.
@@ -36,6 +38,9 @@ pub(super) enum ApiRight {
     Write,
 }
 
+/// The part of a path that stands for a name.
+const NAME: &str = "{name}";
+
 /// The action of a login at the console in the audit log.
 pub(super) const OPEN_SESSION: &str = "OpenSession";
 
@@ -44,7 +49,12 @@ impl ApiRight {
     pub const fn is_audited(self) -> bool {
         matches!(
             self,
-            Login | Session(_) | Cluster(Alter(_) | AdminRight::SuperUser(_)) | Change | Write
+            Login
+                | Session(_)
+                | Cluster(Alter(_) | AdminRight::SuperUser(_))
+                | Link(Alter(_))
+                | Change
+                | Write
         )
     }
 }
@@ -82,6 +92,7 @@ macro_rules! operations {
         },)+];
         $(const _: () = assert!(
             $right.is_audited() || matches!($line.as_bytes(), [b'G', b'E', b'T', ..]),
+            "{}",
             concat!($line, " changes something, and needs a right with an entry in the audit log"),
         );)+
     };
@@ -170,6 +181,28 @@ operations! {
     "GET /v1/quotas", ByAcl => security::list_quotas;
     /// The open transactions that the user may describe, the oldest first.
     "GET /v1/transactions", ByAcl => security::list_transactions;
+    /// The links, without a request to their sources. Needs DESCRIBE on the cluster.
+    "GET /v1/links", Link(Describe) => links::list_links;
+    /// Creates a link once its source has answered. A repetition changes nothing. Needs ALTER on the cluster.
+    "POST /v1/links", Link(Alter("CreateLink")) => links::create_link;
+    /// The work that a link would do. It changes nothing. Needs ALTER on the cluster.
+    "POST /v1/link-plans", Link(Alter("PlanLink")) => links::plan_link;
+    /// Whether a link exists with this definition. It changes nothing, and asks no source. Needs ALTER on the cluster.
+    "POST /v1/link-comparisons", Link(Alter("CompareLink")) => links::compare_link;
+    /// A link with its topics and its present lag. Needs DESCRIBE on the cluster.
+    "GET /v1/links/{name}", Link(Describe) => links::get_link;
+    /// Deletes a link. Its mirrors stay read-only. Needs ALTER on the cluster.
+    "DELETE /v1/links/{name}", Link(Alter("DeleteLink")) => links::delete_link;
+    /// Pauses a link. Needs ALTER on the cluster.
+    "POST /v1/links/{name}/pause", Link(Alter("PauseLink")) => links::pause_link;
+    /// Resumes a link. Needs ALTER on the cluster.
+    "POST /v1/links/{name}/resume", Link(Alter("ResumeLink")) => links::resume_link;
+    /// One attempt to make mirrors writable without a loss. Repeat it while `waiting_for` is set. Needs ALTER on the cluster.
+    "POST /v1/links/{name}/promote", Link(Alter("PromoteLink")) => links::promote_link;
+    /// Makes mirrors writable without a request to the source. Needs ALTER on the cluster.
+    "POST /v1/links/{name}/failover", Link(Alter("FailOverLink")) => links::fail_over_link;
+    /// One step of the comparison of mirrors with their source. Repeat it while `next` is set. Needs ALTER on the cluster.
+    "POST /v1/links/{name}/verify", Link(Alter("VerifyLink")) => links::verify_link;
 }
 
 impl ApiOperation {
@@ -179,6 +212,20 @@ impl ApiOperation {
 
     pub fn path(&self) -> &'static str {
         self.line.split_once(' ').unwrap_or_default().1
+    }
+
+    /// Whether the path has a name. Such an operation needs no body.
+    pub fn has_name(&self) -> bool {
+        self.line.contains(NAME)
+    }
+
+    /// The name in a request's path, which is empty for an operation without one. `None`: another path.
+    pub fn name_in<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let Some((before, after)) = self.path().split_once(NAME) else {
+            return (self.path() == path).then_some("");
+        };
+        let name = path.strip_prefix(before)?.strip_suffix(after)?;
+        (!name.is_empty() && !name.contains('/')).then_some(name)
     }
 
     pub fn has_body(&self) -> bool {
@@ -191,12 +238,18 @@ fn decode<I: DeserializeOwned>(call: &ApiCall, input: &[u8]) -> ApiResult<I> {
         return serde_urlencoded::from_bytes(input)
             .map_err(|error| ApiError::invalid(format!("invalid query: {error}")));
     }
+    let input = if input.is_empty() && call.operation.has_name() { b"{}" } else { input };
     // serde also reads a struct from an array.
     if !input.trim_ascii_start().starts_with(b"{") {
         return Err(ApiError::invalid("invalid body: expected a JSON object"));
     }
-    serde_json::from_slice(input)
-        .map_err(|error| ApiError::invalid(format!("invalid body: {error}")))
+    serde_json::from_slice(input).map_err(|error| {
+        let reason = match call.operation.right {
+            Link(_) => links::without_value(&error),
+            _ => error.to_string(),
+        };
+        ApiError::invalid(format!("invalid body: {reason}"))
+    })
 }
 
 /// Reads an integer of a body, or its `Option`. `5.0` is an integer in JSON Schema, and not in serde.
