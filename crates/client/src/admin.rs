@@ -45,6 +45,8 @@ pub struct NodeClient {
     /// Its admin listener.
     pub address: HostPort,
     context: Arc<ClientContext>,
+    /// The time for an answer, unless the command has a timeout.
+    answer_within: Duration,
 }
 
 /// Whether an answer has the form of a node's refusal: one of its statuses, and a sentence that is no markup.
@@ -57,7 +59,12 @@ fn is_refusal(answer: &HttpAnswer) -> bool {
 impl NodeClient {
     /// The node with this admin listener.
     pub fn new(context: &Arc<ClientContext>, address: HostPort) -> Self {
-        Self { address, context: Arc::clone(context) }
+        Self { address, context: Arc::clone(context), answer_within: ANSWER_TIMEOUT }
+    }
+
+    /// The same node, for operations that take longer than others.
+    pub fn waiting_up_to(self, answer_within: Duration) -> Self {
+        Self { answer_within, ..self }
     }
 
     /// Asks for the state of the cluster.
@@ -156,6 +163,20 @@ impl NodeClient {
     /// The same, for a read.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         self.call(Method::GET, path, String::new()).await
+    }
+
+    /// The same, for an operation with a body.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &serde_json::Value,
+    ) -> Result<T, Failure> {
+        self.call(Method::POST, path, body.to_string()).await
+    }
+
+    /// The same, for a deletion.
+    pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.call(Method::DELETE, path, String::new()).await
     }
 
     /// Asks for the metrics, in Prometheus's text format.
@@ -308,9 +329,10 @@ impl NodeClient {
             Ok(http::send(socket, request, body).await)
         };
         let answer =
-            timeout(self.context.deadline.within(ANSWER_TIMEOUT), Box::pin(exchange)).await;
-        answer
-            .unwrap_or_else(|_| Err(self.context.deadline.no_answer(&self.address, ANSWER_TIMEOUT)))
+            timeout(self.context.deadline.within(self.answer_within), Box::pin(exchange)).await;
+        answer.unwrap_or_else(|_| {
+            Err(self.context.deadline.no_answer(&self.address, self.answer_within))
+        })
     }
 }
 

@@ -24,7 +24,8 @@ use crate::limits::LOOKUP_PARTITIONS_MAX;
 /// The version of Metadata requests: the last that finds topics by name alone.
 pub const METADATA_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 7;
-const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+/// The version of DescribeConfigs that commands send.
+pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 
 /// Kafka's resource type of a topic.
 pub const TOPIC_RESOURCE: i8 = 2;

@@ -7,7 +7,8 @@
 //! | list, inspect and verify objects | [`objects`] |
 //! | show, run and pause merge and sweep | [`jobs`] |
 //! | show the lag of groups, reset their offsets | [`groups`], [`positions`] |
-//! | export and apply topics, users, ACLs, quotas and schemas | [`apply`], [`rule_flaws`] |
+//! | export and apply topics, users, ACLs, quotas, schemas and links | [`apply`], [`rule_flaws`] |
+//! | create, watch, verify and switch links | [`links`] |
 //! | list, register, delete and import schemas | [`schemas`] |
 //! | estimate the cost of a month | [`cost`] |
 //! | show versions, raise the feature level | [`upgrade`] |
@@ -33,6 +34,7 @@ pub mod groups;
 pub mod jobs;
 mod lease;
 mod limits;
+pub mod links;
 mod lost_extents;
 mod object_copies;
 pub mod objects;

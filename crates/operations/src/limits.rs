@@ -23,3 +23,15 @@ pub const APPLY_ENTRIES_MAX: usize = 200_000;
 
 /// The bytes of all its files. Their content stays in memory.
 pub const APPLY_BYTES_MAX: u64 = 8 * APPLY_FILE_BYTES_MAX;
+
+/// The topics of one request for the configs that mark a mirror.
+pub const MIRROR_CONFIG_TOPICS_MAX: usize = 1_000;
+
+/// The time for a node's answer about a link. The node gives up after two minutes, and says why.
+pub const LINK_ANSWER_WITHIN: Duration = Duration::from_secs(130);
+
+/// The pause between two looks at a link, each of which asks its source.
+pub const LINK_POLL_PAUSE: Duration = Duration::from_secs(1);
+
+/// The differences that the verification of a link describes. It counts all.
+pub const LINK_DIFFERENCES_MAX: usize = 100;

@@ -27,6 +27,8 @@ pub enum StepUnit {
     Subjects,
     /// Versions of subjects.
     Schemas,
+    /// Records of topics.
+    Records,
 }
 
 /// The advance of a step.

@@ -99,6 +99,7 @@ fn step_text(WorkStep { name, count }: &WorkStep) -> String {
         StepUnit::Folders => format!("{done} of {total} folders"),
         StepUnit::Subjects => format!("{done} of {total} subjects"),
         StepUnit::Schemas => format!("{done} of {total} schemas"),
+        StepUnit::Records => format!("{done} of {total} records"),
     };
     let percent = (u128::from(done) * 100).checked_div(total.into()).unwrap_or(100);
     format!("{name}: {amounts}, {percent}%")

@@ -72,6 +72,18 @@ const SECURED_SERVER: &str = "OTTLA__KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT \
     OTTLA__SECURITY__AUTHORIZATION=true OTTLA__SECURITY__BOOTSTRAP_USER=admin \
     OTTLA__SECURITY__BOOTSTRAP_PASSWORD_FILE=admin.password ottla server --registry-listen 8081";
 
+/// The other cluster of the examples of `ottla link`.
+const LINK_SOURCE: &str = "ottla server --data-dir source --kafka-listen 10.0.0.2:9092 \
+    --rpc-listen 127.0.0.1:19093 --admin-listen 127.0.0.1:19094";
+
+/// Gives that cluster the topic `orders`, and lets it take `invoices` over from the local one.
+const LINKED_TOPICS: &str = "echo security.protocol=PLAINTEXT > client.properties &&
+    ottla topic create invoices && seq 3 | ottla topic produce invoices &&
+    export OTTLA_ADMIN=127.0.0.1:19094 &&
+    ottla link create west --source 127.0.0.1:9092 && ottla link status west --wait &&
+    ottla link failover west --yes &&
+    ottla topic create orders && seq 12 | ottla topic produce orders";
+
 /// The words by which an example needs more than a fresh server.
 const NEEDS: [&str; 7] = ["orders", "billing", "ottla.toml", "s3://", "10.0.0.", " 11", "$"];
 
@@ -86,6 +98,8 @@ enum Stage {
     Cluster,
     /// A server runs with SASL and authorization, and variables name its bootstrap user.
     Secured,
+    /// `ottla server` runs with its defaults, beside the source of a link.
+    Linked,
     /// Only the bucket of that cluster is left.
     Lost,
 }
@@ -131,6 +145,7 @@ async fn examples() -> Result<Vec<Example>> {
                 }
                 _ if line.contains("ottla server") => Stage::Start,
                 _ if SECURED_NOUNS.iter().any(|noun| page.starts_with(noun)) => Stage::Secured,
+                _ if page.starts_with("link ") => Stage::Linked,
                 _ if page.is_empty() || (at == 0 && is_plain) => Stage::Fresh,
                 _ => Stage::Cluster,
             };
@@ -210,6 +225,27 @@ async fn run_secured(machine: &mut Machine, examples: &[Example]) -> Result<()> 
     }
     machine.variables = anonymous;
     stop(server).await
+}
+
+#[tokio::test]
+async fn the_examples_of_links_work_beside_a_source() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
+    let scratch = Scratch::new("examples-links")?;
+    let Some(mut machine) = Machine::start(&scratch).await? else { return Ok(()) };
+    let examples = examples().await?;
+    machine.enter_new_directory("links")?;
+    let servers = tokio::try_join!(
+        machine.serve("local", "ottla server"),
+        machine.serve("source", LINK_SOURCE)
+    )?;
+    machine.run(LINKED_TOPICS).await?;
+    for example in of(&examples, Stage::Linked) {
+        example.run(&machine).await?;
+    }
+    ensure!(items(&machine, "ottla link list -o json").await?[0]["mirrored_topics"] == 1);
+    drop((servers, machine));
+    scratch.done();
+    Ok(())
 }
 
 #[tokio::test]

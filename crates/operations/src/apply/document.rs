@@ -19,7 +19,7 @@ use super::manifest::Manifest;
 const FREE_FORM: [&str; 2] = ["metadata", "ruleSet"];
 
 /// The keys of an entry that have a list of words.
-const WORD_LISTS: [&str; 3] = ["operations", "mechanisms", "default"];
+const WORD_LISTS: [&str; 4] = ["operations", "mechanisms", "default", "source"];
 
 /// One document of a file.
 pub enum ApplyDocument {

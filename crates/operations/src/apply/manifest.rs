@@ -15,11 +15,12 @@ use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 use serde::{Deserialize, Serialize};
 
 use super::document::{ApplyDocument, documents, whole_number};
+use super::links::{DeclaredLink, LinkEntry};
 use super::schemas::{DeclaredSchemas, SchemaEntry};
 use super::strimzi::{StrimziResources, resources_in, title};
 
-const NOTHING_DECLARED: &str = "expected a list of topics, users, acls, quotas or schemas, or a \
-                                KafkaTopic or KafkaUser; see `ottla export`";
+const NOTHING_DECLARED: &str = "expected a list of topics, users, acls, quotas, schemas or links, \
+                                or a KafkaTopic or KafkaUser; see `ottla export`";
 
 /// One document. A kind without a list is not managed by it.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -35,6 +36,8 @@ pub struct Manifest {
     pub(super) quotas: Option<Vec<QuotaEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schemas: Option<Vec<SchemaEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) links: Option<Vec<LinkEntry>>,
 }
 
 /// A topic.
@@ -111,6 +114,7 @@ pub struct Declared {
     pub(super) acls: Option<BTreeSet<AclBinding>>,
     pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
     pub(super) schemas: Option<DeclaredSchemas>,
+    pub(super) links: Option<BTreeMap<String, DeclaredLink>>,
     /// The files that `schemas` names.
     pub(super) schema_files: Vec<PathBuf>,
     pub(super) strimzi: StrimziResources,
@@ -122,7 +126,12 @@ impl Declared {
         self.schemas.as_ref().is_some_and(|schemas| prunes || !schemas.entries.is_empty())
     }
 
-    /// Adds the documents of a file. Password and schema files are relative to its `directory`.
+    /// Whether a plan needs an admin listener.
+    pub fn needs_links(&self, prunes: bool) -> bool {
+        self.links.as_ref().is_some_and(|links| prunes || !links.is_empty())
+    }
+
+    /// Adds the documents of a file. The files that they name are relative to its `directory`.
     pub(super) fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
         // A file without a comment or an anchor may have been truncated.
         let mut is_empty =
@@ -147,7 +156,7 @@ impl Declared {
     }
 
     fn add(&mut self, manifest: Manifest, directory: &Path) -> Result<(), String> {
-        let Manifest { topics, users, acls, quotas, schemas } = manifest;
+        let Manifest { topics, users, acls, quotas, schemas, links } = manifest;
         let schema_files = schemas.iter().flatten().filter_map(|entry| entry.schema_file.as_ref());
         self.schema_files.extend(schema_files.map(|file| directory.join(file)));
         add_all("schemas", schemas, &mut self.schemas, |all, entry| all.add(entry, directory))?;
@@ -155,6 +164,9 @@ impl Declared {
             insert_once(all, entry.name.clone(), stored_topic(entry), Clone::clone)
         })?;
         add_all("users", users, &mut self.users, |all, entry| {
+            insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
+        })?;
+        add_all("links", links, &mut self.links, |all, entry| {
             insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
         })?;
         add_all("acls", acls, &mut self.acls, |all, entry| {
@@ -174,9 +186,9 @@ impl Declared {
                 user.password = self.strimzi.password_of(name)?;
             }
         }
-        let Self { topics, users, acls, quotas, schemas, .. } = self;
-        match (topics, users, acls, quotas, schemas) {
-            (None, None, None, None, None) => Err(NOTHING_DECLARED.to_owned()),
+        let Self { topics, users, acls, quotas, schemas, links, .. } = self;
+        match (topics, users, acls, quotas, schemas, links) {
+            (None, None, None, None, None, None) => Err(NOTHING_DECLARED.to_owned()),
             _ => Ok(()),
         }
     }
@@ -184,7 +196,17 @@ impl Declared {
 
 impl Manifest {
     fn is_empty(&self) -> bool {
-        matches!(self, Self { topics: None, users: None, acls: None, quotas: None, schemas: None })
+        matches!(
+            self,
+            Self {
+                topics: None,
+                users: None,
+                acls: None,
+                quotas: None,
+                schemas: None,
+                links: None
+            }
+        )
     }
 }
 

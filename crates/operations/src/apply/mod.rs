@@ -1,7 +1,8 @@
-//! Topics, users, ACLs, quotas and schemas as a file: its export, and the plan that brings a cluster to it.
+//! Topics, users, ACLs, quotas, schemas and links as a file: its export, and the plan that brings a cluster to it.
 
 mod document;
 mod files;
+mod links;
 mod manifest;
 mod migration;
 mod plan;
@@ -13,6 +14,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use links::{LinkChanges, TopicsOfLinks};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::ClientLogin;
 use ottla_client::failure::{Failure, FailureKind};
@@ -24,6 +26,7 @@ use plan::{ApplyPlan, PlanStep};
 use present::Present;
 use schemas::SchemaPlan;
 
+use crate::links::LinkClient;
 use crate::rule_flaws::warn_of_doubts;
 
 pub use files::read_declared;
@@ -59,17 +62,38 @@ pub async fn export_schemas(
     Ok(())
 }
 
+/// Whether a link mirrors one of a manifest's topics. A cluster without mirrors is not asked for its links.
+pub async fn has_mirrors(client: &mut ClusterClient, manifest: &Manifest) -> Result<bool, Failure> {
+    let names: Vec<&String> = manifest.topics.iter().flatten().map(|topic| &topic.name).collect();
+    Ok(!TopicsOfLinks::read(client, &names, |_| false).await?.mirrors.is_empty())
+}
+
+/// Adds the links of a cluster to a manifest, without their client options.
+pub async fn export_links(links: &LinkClient, manifest: &mut Manifest) -> Result<(), Failure> {
+    manifest.links = Some(links.list().await?.into_iter().map(Into::into).collect());
+    Ok(())
+}
+
 /// Plans the way to the declared state. With `prunes`, it deletes what is not declared.
-/// The caller passes a `registry` if [`Declared::needs_registry`].
+/// The caller passes a `registry` if [`Declared::needs_registry`], and `links` if [`Declared::needs_links`].
 pub async fn checked_plan(
     client: &mut ClusterClient,
     registry: Option<&RegistryClient>,
+    links: Option<&LinkClient>,
     declared: &Declared,
     prunes: bool,
 ) -> Result<CheckedPlan, Failure> {
-    let present = Present::read(client, Some(declared), None).await?;
+    assert_eq!(links.is_some(), declared.needs_links(prunes), "links need an admin listener");
+    let mut present = Present::read(client, Some(declared), None).await?;
+    let mut link_changes = match links {
+        Some(links) => Box::pin(LinkChanges::plan(links, declared, &present, prunes)).await?,
+        None => LinkChanges::default(),
+    };
+    present.of_links = topics_of_links(client, declared, &present, prunes).await?;
+    present.of_links.mirrors.append(&mut link_changes.pending);
     let changed = changed_passwords(client, declared, &present).await?;
     let mut plan = ApplyPlan::new(declared, &present, &changed, prunes);
+    plan.add_links(link_changes);
     assert_eq!(registry.is_some(), declared.needs_registry(prunes), "schemas need a registry");
     if let Some((registry, schemas)) = registry.zip(declared.schemas.as_ref()) {
         plan.add_schemas(Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?);
@@ -95,6 +119,23 @@ pub async fn checked_plan(
         }
     }
     Ok(CheckedPlan(steps))
+}
+
+/// The topics of links among those that a plan could create, change or delete.
+async fn topics_of_links(
+    client: &mut ClusterClient,
+    declared: &Declared,
+    present: &Present,
+    prunes: bool,
+) -> Result<TopicsOfLinks, Failure> {
+    let mut names: BTreeSet<&String> = present.topics.keys().filter(|_| prunes).collect();
+    // A link may have created a declared topic since the cluster's topics were read.
+    let is_concerned =
+        |name: &&String| declared.links.is_some() || present.topics.contains_key(*name);
+    names.extend(declared.topics.iter().flat_map(|topics| topics.keys()).filter(is_concerned));
+    let is_declared =
+        |link: &str| declared.links.as_ref().is_some_and(|all| all.contains_key(link));
+    TopicsOfLinks::read(client, &Vec::from_iter(names), is_declared).await
 }
 
 /// The present users whose declared password does not log in. Brokers disclose no hash to compare with.

@@ -13,13 +13,17 @@ use ottla_client::topic_changes::{
     WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
 };
 use ottla_client::users::{CredentialRow, UserRow, delete_user, set_password};
+use ottla_links::LinkDefinition;
+use ottla_links::reports::CreateLinkOptions;
 use ottla_model::{AclBinding, ScramMechanism, counted};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
 
+use super::links::LinkChanges;
 use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
 use super::present::Present;
 use super::schemas::SchemaPlan;
+use crate::links::LinkClient;
 use crate::rule_flaws::{acl_flaw, entity_flaw};
 
 /// One change of a cluster.
@@ -47,6 +51,12 @@ pub enum PlanStep {
     },
     CreateAcls(Vec<AclBinding>),
     AddSchemas(Arc<SchemaPlan>),
+    SetLink {
+        client: LinkClient,
+        definition: Box<LinkDefinition>,
+        is_new: bool,
+    },
+    DeleteLink(LinkClient, String),
     DeleteSchemas(Arc<SchemaPlan>),
     DeleteAcls(Vec<AclBinding>),
     DeleteQuotas(QuotaRow),
@@ -59,7 +69,7 @@ pub enum PlanStep {
 pub struct PlanLine {
     /// `create`, `update` or `delete`.
     pub action: &'static str,
-    /// `topic`, `config`, `user`, `acl`, `quota`, `schema` or `compatibility`.
+    /// `topic`, `config`, `user`, `acl`, `quota`, `schema`, `compatibility` or `link`.
     pub kind: &'static str,
     /// Its subject.
     pub name: String,
@@ -93,7 +103,7 @@ impl ApplyPlan {
         );
         declared.users.iter().for_each(|users| plan.add_users(users, present, changed_passwords));
         declared.quotas.iter().for_each(|quotas| plan.add_quotas(quotas, &present.quotas));
-        declared.topics.iter().for_each(|topics| plan.add_topics(topics, &present.topics));
+        declared.topics.iter().for_each(|topics| plan.add_topics(topics, present));
         declared.acls.iter().for_each(|acls| plan.add_acls(acls, present.acls.as_ref()));
         // ACLs last: the command may need them for the other deletions.
         let mut deletions = std::mem::take(&mut plan.deletions);
@@ -107,17 +117,29 @@ impl ApplyPlan {
 
     /// Adds the changes of the registry. They follow the new ACLs, and precede the other deletions.
     pub fn add_schemas(&mut self, mut schemas: SchemaPlan) {
-        use PlanStep::{
-            AddSchemas, DeleteAcls, DeleteQuotas, DeleteSchemas, DeleteTopic, DeleteUser,
-        };
         self.errors.append(&mut schemas.errors);
+        let schemas = Arc::new(schemas);
+        self.insert([PlanStep::AddSchemas(Arc::clone(&schemas)), PlanStep::DeleteSchemas(schemas)]);
+    }
+
+    /// Adds the changes of links, at the same place.
+    pub fn add_links(&mut self, mut links: LinkChanges) {
+        self.errors.append(&mut links.errors);
+        self.notes.append(&mut links.notes);
+        self.insert(links.additions.into_iter().chain(links.deletions));
+    }
+
+    /// Inserts steps before the first deletion.
+    fn insert(&mut self, steps: impl IntoIterator<Item = PlanStep>) {
+        use PlanStep::{DeleteAcls, DeleteLink, DeleteQuotas, DeleteTopic, DeleteUser};
         let is_deletion = |step: &PlanStep| {
-            matches!(step, DeleteAcls(_) | DeleteQuotas(_) | DeleteUser(_) | DeleteTopic(_))
+            matches!(
+                step,
+                DeleteLink(..) | DeleteAcls(_) | DeleteQuotas(_) | DeleteUser(_) | DeleteTopic(_)
+            )
         };
         let position = self.steps.iter().position(is_deletion).unwrap_or(self.steps.len());
-        let schemas = Arc::new(schemas);
-        self.steps
-            .splice(position..position, [AddSchemas(Arc::clone(&schemas)), DeleteSchemas(schemas)]);
+        self.steps.splice(position..position, steps);
     }
 
     fn add_users(
@@ -192,13 +214,15 @@ impl ApplyPlan {
         }
     }
 
-    fn add_topics(
-        &mut self,
-        topics: &BTreeMap<String, DeclaredTopic>,
-        present: &BTreeMap<String, DeclaredTopic>,
-    ) {
-        for (name, topic) in topics {
-            match present.get(name) {
+    fn add_topics(&mut self, topics: &BTreeMap<String, DeclaredTopic>, present: &Present) {
+        let (mirrors, switched) = (&present.of_links.mirrors, &present.of_links.switched);
+        let waiting = topics.keys().filter(|name| mirrors.contains(*name)).count();
+        if waiting > 0 {
+            let waiting = counted(waiting, "declared topic");
+            self.notes.push(format!("links mirror {waiting}, whose entries apply after a switch"));
+        }
+        for (name, topic) in topics.iter().filter(|(name, _)| !mirrors.contains(*name)) {
+            match present.topics.get(name) {
                 Some(old) => self.add_alteration(topic, old),
                 None => self.steps.push(PlanStep::CreateTopic(WantedTopic {
                     name: name.clone(),
@@ -208,7 +232,8 @@ impl ApplyPlan {
                 })),
             }
         }
-        let others = present.keys().filter(|name| !topics.contains_key(*name));
+        let others = present.topics.keys().filter(|name| !topics.contains_key(*name));
+        let others = others.filter(|name| !mirrors.contains(*name) && !switched.contains(*name));
         self.deletions.extend(others.cloned().map(PlanStep::DeleteTopic));
     }
 
@@ -304,6 +329,13 @@ impl PlanStep {
             Self::CreateAcls(acls) => of_acls("create", acls),
             Self::AddSchemas(schemas) => schemas.addition_lines(),
             Self::DeleteSchemas(schemas) => schemas.deletion_lines(),
+            Self::SetLink { definition, is_new, .. } => {
+                let detail = format!("from {}", definition.settings.source.join(","));
+                vec![line(setting(*is_new), "link", &definition.name, detail)]
+            }
+            Self::DeleteLink(_, name) => {
+                vec![line("delete", "link", name, "its mirrors stay read-only".into())]
+            }
             Self::DeleteAcls(acls) => of_acls("delete", acls),
             Self::DeleteQuotas(row) => of_quotas("delete", row),
             Self::DeleteUser(user) => vec![line("delete", "user", &user.name, String::new())],
@@ -347,6 +379,11 @@ impl PlanStep {
             Self::CreateAcls(acls) => create_acls(client, acls).await,
             Self::AddSchemas(schemas) => Box::pin(schemas.add()).await,
             Self::DeleteSchemas(schemas) => Box::pin(schemas.delete()).await,
+            Self::SetLink { client, definition, is_new } => {
+                let options = CreateLinkOptions { replace: !is_new, reverse: false };
+                Box::pin(client.create(definition, options)).await.map(drop)
+            }
+            Self::DeleteLink(client, name) => Box::pin(client.delete(name)).await.map(drop),
             Self::DeleteAcls(acls) => delete_acls(client, acls).await,
             Self::DeleteUser(user) => delete_user(client, user).await,
             Self::DeleteTopic(name) => delete_topic(client, name).await,

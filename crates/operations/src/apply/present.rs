@@ -11,6 +11,7 @@ use ottla_client::topics::{METADATA_VERSION, check, configs};
 use ottla_client::users::{UserRow, users};
 use ottla_model::AclBinding;
 
+use super::links::TopicsOfLinks;
 use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
 use super::migration::MigrationPhase;
 
@@ -23,6 +24,8 @@ pub struct Present {
     /// `None`: the cluster has no authorization.
     pub acls: Option<BTreeSet<AclBinding>>,
     pub quotas: Vec<QuotaRow>,
+    /// Only a plan reads them.
+    pub of_links: TopicsOfLinks,
 }
 
 impl Present {
@@ -66,6 +69,7 @@ impl Present {
             acls: self.acls.map(|acls| acl_entries(&acls)),
             quotas: Some(self.quotas.into_iter().map(quota_entry).collect()),
             schemas: None,
+            links: None,
         }
     }
 }

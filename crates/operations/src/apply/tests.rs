@@ -31,7 +31,7 @@ fn present() -> Present {
     let credentials = vec![CredentialRow { mechanism: hash.name(), iterations: 4_096, hash }];
     let quotas = quotas.unwrap().into_iter().map(|(entity, quotas)| QuotaRow { entity, quotas });
     let users = vec![UserRow { name: "alice".to_owned(), credentials }];
-    Present { topics: topics.unwrap(), users, acls, quotas: quotas.collect() }
+    Present { topics: topics.unwrap(), users, acls, quotas: quotas.collect(), ..Present::default() }
 }
 
 /// The errors of a plan, and then its lines.
@@ -117,6 +117,9 @@ fn a_bad_file_is_refused_with_its_place() {
         ("topics: [{name: a}, {name: a}]", "topics[1]: a is declared twice"),
         ("topics: [{name: a.b}]\n---\ntopics: [{name: a_b}]", "a.b and a_b differ only by"),
         ("topics: [{name: a, configs: {x: 1, x: 2}}]", "duplicate entry"),
+        ("links: [{name: a}]", "links[0]: a link needs a name and a source"),
+        ("links: [{name: a, source: b, acls: maybe}]", "expected true or false"),
+        ("links: [{name: a, source: b, sourceConfigFile: missing}]", "links[0]: /missing: cannot"),
         ("users: [{name: a, password: secret}]", "unknown field `password`"),
         ("users: [{name: a, passwordFile: missing}]", "users[0]: /missing: cannot read"),
         ("users: [{name: a, mechanisms: [PLAIN]}]", "expected one of SCRAM-SHA-256"),

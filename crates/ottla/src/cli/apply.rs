@@ -1,4 +1,4 @@
-//! `ottla apply` and `ottla export`: topics, users, ACLs, quotas and schemas as a file.
+//! `ottla apply` and `ottla export`: topics, users, ACLs, quotas, schemas and links as a file.
 
 use std::path::{Path, PathBuf};
 
@@ -10,9 +10,10 @@ use ottla_client::failure::Failure;
 use ottla_client::registry::AdvertisedRegistry;
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_operations::apply::{
-    Declared, Manifest, MigrationPhase, PlanLine, carry_out, checked_plan, export, export_schemas,
-    read_declared, yaml,
+    Declared, Manifest, MigrationPhase, PlanLine, carry_out, checked_plan, export, export_links,
+    export_schemas, has_mirrors, read_declared, yaml,
 };
+use ottla_operations::links::LinkClient;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -40,7 +41,7 @@ pub const EXAMPLES: &[Examples] = &[
 /// The arguments of `ottla apply`.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// YAML or JSON file with the lists topics, users, acls, quotas and schemas, or with Strimzi's
+    /// YAML or JSON file with the lists topics, users, acls, quotas, schemas and links, or with Strimzi's
     /// KafkaTopic and KafkaUser; or a directory of such files. Repeatable; `-` is standard input.
     #[arg(short, long, value_name = "FILE", required = true, alias = "filename")]
     file: Vec<PathBuf>,
@@ -120,6 +121,14 @@ pub fn run_export(args: &ExportArgs) -> Result<(), Failure> {
                 added => added?,
             }
         }
+        if migration.is_none() && has_mirrors(&mut client, &manifest).await? {
+            let added = async {
+                export_links(&LinkClient::new(address.admin().await?), &mut manifest).await
+            };
+            if let Err(failure) = Box::pin(added).await {
+                print_error(&printable(&format!("warning: the links are not exported: {failure}")));
+            }
+        }
         Ok(manifest)
     })?;
     match output.eq_ignore_ascii_case("json") {
@@ -153,7 +162,12 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
         true => Some(args.registry.announced_client(&args.node.address).await?),
         false => None,
     };
-    let plan = checked_plan(&mut client, registry.as_ref(), declared, args.prune).await?;
+    let links = match declared.needs_links(args.prune) {
+        true => Some(LinkClient::new(args.node.address.admin().await?)),
+        false => None,
+    };
+    let plan =
+        checked_plan(&mut client, registry.as_ref(), links.as_ref(), declared, args.prune).await?;
     let lines: Vec<PlanLine> = plan.lines();
     let (changes, is_table) =
         (counted(lines.len(), "change"), args.node.output == OutputFormat::Table);

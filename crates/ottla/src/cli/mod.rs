@@ -18,6 +18,7 @@ mod examples;
 mod fsck;
 mod group;
 mod job;
+mod link;
 mod merge;
 mod node;
 mod object;
@@ -54,6 +55,7 @@ use debug::DebugCommand;
 use examples::{Examples, with_examples};
 use fsck::CheckArgs;
 use group::GroupCommand;
+use link::LinkCommand;
 use merge::MergeCommand;
 use node::NodeCommand;
 use object::StoredObjectCommand;
@@ -135,14 +137,21 @@ pub enum Subcommands {
     /// Manage the quotas of users, client ids and addresses.
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Create and update topics, users, ACLs, quotas and schemas from files.
+    /// Mirror another Kafka cluster with the same offsets, and switch over to the mirrors.
+    ///
+    /// These commands use the admin listener of a broker. `list` and `status` need DESCRIBE on the
+    /// cluster, and all others ALTER.
+    #[command(subcommand)]
+    Link(LinkCommand),
+    /// Create and update topics, users, ACLs, quotas, schemas and links from files.
     ///
     /// The command validates and prints its plan before the first change. A second run changes
-    /// nothing, and only --prune deletes.
+    /// nothing, and only --prune deletes. The topics that a link mirrors stay as they are.
     Apply(ApplyArgs),
-    /// Print all topics, users, ACLs, quotas and schemas in the format of `ottla apply`.
+    /// Print all topics, users, ACLs, quotas, schemas and links in the format of `ottla apply`.
     ///
-    /// Passwords cannot be exported.
+    /// Passwords and the client options of links cannot be exported. Links are left out while no
+    /// topic is a mirror.
     Export(ExportArgs),
     /// Find what is wrong with a cluster, and say how to fix it.
     ///
@@ -243,6 +252,7 @@ fn all_examples() -> Vec<Examples> {
         user::EXAMPLES,
         acl::EXAMPLES,
         quota::EXAMPLES,
+        link::EXAMPLES,
         apply::EXAMPLES,
         profile::EXAMPLES,
         doctor::EXAMPLES,
@@ -293,6 +303,7 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::User(command) => user::run_user(&command),
         Subcommands::Acl(command) => acl::run_acl(&command),
         Subcommands::Quota(command) => quota::run_quota(&command),
+        Subcommands::Link(command) => link::run_link(&command),
         Subcommands::Apply(args) => apply::run_apply(&args),
         Subcommands::Export(args) => apply::run_export(&args),
         Subcommands::Profile(command) => profile::run_profile(&command),

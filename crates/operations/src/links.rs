@@ -1,0 +1,208 @@
+//! The links of a cluster, through the admin listener of one of its brokers.
+//!
+//! A node answers each request within its time limit. Longer work repeats a request, so the caller can stop at any point.
+
+use std::time::Duration;
+
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::http::percent_encoded;
+use ottla_config::show_duration;
+use ottla_env::delay;
+use ottla_links::reports::{
+    CreateLinkOptions, CreatedLink, LinkPlan, LinkState, LinkStatus, LinkSummary, LinkedTopicState,
+    SwitchReport, VerifyStep,
+};
+use ottla_model::{counted, printable};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::limits::{LINK_ANSWER_WITHIN, LINK_DIFFERENCES_MAX, LINK_POLL_PAUSE};
+use crate::progress::{self, StepUnit};
+
+pub use ottla_links::{LinkDefinition, LinkSettings, reports};
+
+/// The operations on links, at one node.
+#[derive(Clone)]
+pub struct LinkClient(NodeClient);
+
+impl LinkClient {
+    /// The client of this node's admin listener.
+    pub fn new(node: NodeClient) -> Self {
+        Self(node.waiting_up_to(LINK_ANSWER_WITHIN))
+    }
+
+    /// All links, the oldest first.
+    pub async fn list(&self) -> Result<Vec<LinkSummary>, Failure> {
+        #[derive(Deserialize)]
+        struct ListedLinks {
+            links: Vec<LinkSummary>,
+        }
+        Ok(self.0.get::<ListedLinks>("/v1/links").await?.links)
+    }
+
+    /// The work that a link would do. It changes nothing.
+    pub async fn plan(&self, definition: &LinkDefinition) -> Result<LinkPlan, Failure> {
+        self.0.post("/v1/link-plans", &json!(definition)).await
+    }
+
+    /// Whether a link with this definition exists, credentials included. The source is not asked.
+    pub async fn exists(&self, definition: &LinkDefinition) -> Result<bool, Failure> {
+        #[derive(Deserialize)]
+        struct ComparedLink {
+            is_equal: bool,
+        }
+        Ok(self.0.post::<ComparedLink>("/v1/link-comparisons", &json!(definition)).await?.is_equal)
+    }
+
+    /// Creates a link. A repetition changes nothing.
+    pub async fn create(
+        &self,
+        definition: &LinkDefinition,
+        options: CreateLinkOptions,
+    ) -> Result<CreatedLink, Failure> {
+        let mut body = json!(definition);
+        body["replace"] = options.replace.into();
+        body["reverse"] = options.reverse.into();
+        self.0.post("/v1/links", &body).await
+    }
+
+    /// A link with its topics and its lag.
+    pub async fn status(&self, name: &str) -> Result<LinkStatus, Failure> {
+        self.0.get(&path_of(name)).await
+    }
+
+    /// Pauses a link, or resumes it.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), Failure> {
+        let action = if is_paused { "pause" } else { "resume" };
+        self.order::<IgnoredAny>(name, action, &json!({})).await.map(drop)
+    }
+
+    /// Deletes a link, and returns the topics that stay read-only.
+    pub async fn delete(&self, name: &str) -> Result<Vec<String>, Failure> {
+        #[derive(Deserialize)]
+        struct DeletedLink {
+            read_only_topics: Vec<String>,
+        }
+        Ok(self.0.delete::<DeletedLink>(&path_of(name)).await?.read_only_topics)
+    }
+
+    /// Waits until a link has all topics and records of its source, or cannot get them, or `within` has passed.
+    /// Returns the last status, and the reason why it is incomplete.
+    pub async fn until_copied(
+        &self,
+        name: &str,
+        within: Duration,
+    ) -> Result<(LinkStatus, Result<(), Failure>), Failure> {
+        let began = Instant::now();
+        loop {
+            let status = self.status(name).await?;
+            let backlog = match backlog(&status) {
+                Ok(Some(backlog)) => backlog,
+                ended => return Ok((status, ended.map(drop))),
+            };
+            if began.elapsed() + LINK_POLL_PAUSE >= within {
+                let waited =
+                    show_duration(Duration::from_secs(within.as_secs_f64().round() as u64));
+                let failure = Failure::of_lines(&[format!("timed out after {waited}: {backlog}")]);
+                return Ok((status, Err(failure.with_kind(FailureKind::TimedOut))));
+            }
+            if status.is_current {
+                progress::begin_counted(&backlog, StepUnit::Records, status.source_records);
+                progress::advance(status.source_records.saturating_sub(status.link.lag_records));
+            } else {
+                progress::begin(backlog);
+            }
+            delay(LINK_POLL_PAUSE).await;
+        }
+    }
+
+    /// Makes these topics of a link writable, or all, once the source is quiet and all is copied.
+    pub async fn promote(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
+        let body = json!({"topics": topics});
+        let mut reason = "checking that the source is quiet".to_owned();
+        loop {
+            progress::begin(&reason);
+            let report: SwitchReport = match self.order(name, "promote", &body).await {
+                Err(failure) if failure.is_timeout() => {
+                    let text = format!(
+                        "timed out while {reason}; repeat the command, or see `ottla link status {name}`"
+                    );
+                    return Err(Failure::of_lines(&[text]).with_kind(FailureKind::TimedOut));
+                }
+                attempt => attempt?,
+            };
+            let Some(waiting_for) = &report.waiting_for else { return Ok(report) };
+            reason = format!("waiting: {waiting_for}");
+            progress::begin(&reason);
+            delay(LINK_POLL_PAUSE).await;
+        }
+    }
+
+    /// Makes these topics of a link writable, or all, without its source.
+    pub async fn fail_over(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
+        self.order(name, "failover", &json!({"topics": topics})).await
+    }
+
+    /// Compares these topics of a link, or all, with their source. Returns the sum of all steps.
+    pub async fn verify(&self, name: &str, topics: &[String]) -> Result<VerifyStep, Failure> {
+        let mut sum = VerifyStep::default();
+        progress::begin("comparing");
+        loop {
+            let body = json!({"topics": topics, "cursor": sum.next});
+            let step = self.order(name, "verify", &body).await?;
+            add_step(&mut sum, step);
+            let Some(next) = &sum.next else { return Ok(sum) };
+            let equal = counted(sum.equal_records, "equal record");
+            progress::begin(format!("comparing topic {}: {equal} so far", next.topic));
+        }
+    }
+
+    async fn order<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        action: &str,
+        body: &Value,
+    ) -> Result<T, Failure> {
+        self.0.post(&format!("{}/{action}", path_of(name)), body).await
+    }
+}
+
+fn path_of(name: &str) -> String {
+    format!("/v1/links/{}", percent_encoded(name))
+}
+
+/// The work that a link has left, for people. It fails if no wait would end it.
+fn backlog(status: &LinkStatus) -> Result<Option<String>, Failure> {
+    let LinkSummary { name, state, lag_records, lag_seconds, error, .. } = &status.link;
+    let topics = |state| status.topics.iter().filter(move |topic| topic.state == state);
+    let unhealthy =
+        |text: String| Err(Failure::new(printable(&text)).with_kind(FailureKind::Unhealthy));
+    if let Some(topic) = topics(LinkedTopicState::Stopped).next() {
+        let reason = topic.reason.as_deref().unwrap_or_default();
+        return unhealthy(format!("topic {} has stopped: {reason}", topic.name));
+    }
+    let pending = topics(LinkedTopicState::Pending).count();
+    Ok(match state {
+        LinkState::Switched => None,
+        LinkState::Paused => {
+            return unhealthy(format!("link {name} is paused; run `ottla link resume {name}`"));
+        }
+        _ if !status.is_current => error.clone().or(Some("the source has not answered".to_owned())),
+        _ if pending > 0 => Some(format!("{} to create", counted(pending, "topic"))),
+        _ if *lag_records == 0 => None,
+        _ => Some(format!("{} and {lag_seconds:.1} s behind", counted(lag_records, "record"))),
+    })
+}
+
+fn add_step(sum: &mut VerifyStep, step: VerifyStep) {
+    sum.equal_records = sum.equal_records.saturating_add(step.equal_records);
+    sum.different_records = sum.different_records.saturating_add(step.different_records);
+    sum.compacted_records = sum.compacted_records.saturating_add(step.compacted_records);
+    sum.uncompared_records = sum.uncompared_records.saturating_add(step.uncompared_records);
+    sum.differences.extend(step.differences);
+    sum.differences.truncate(LINK_DIFFERENCES_MAX);
+    sum.next = step.next;
+}
