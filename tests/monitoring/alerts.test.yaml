@@ -313,6 +313,35 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="link_topic_stopped"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaLinkFailing, eval_time: 14m}
+      - alertname: OttlaLinkFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: link_topic_stopped}
+            exp_annotations:
+              summary: Mirrored topics do not follow their source.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#link_topic_stopped
+
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_link_lag_seconds{job="a", link="east"}', values: 1x9 400x90}
+      - {series: 'ottla_link_paused{job="a", link="east"}', values: 0x99}
+      - {series: 'ottla_link_lag_seconds{job="a", link="paused"}', values: 400x99}
+      - {series: 'ottla_link_paused{job="a", link="paused"}', values: 1x99}
+    alert_rule_test:
+      - {alertname: OttlaLinkLagging, eval_time: 24m}
+      - alertname: OttlaLinkLagging
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, link: east}
+            exp_annotations:
+              summary: A link is more than five minutes behind its source.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#link_lagging
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="metadata_memory"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaMetadataMemory, eval_time: 11m}

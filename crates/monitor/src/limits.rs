@@ -53,6 +53,12 @@ pub const NOTABLE_FAILURES_MAX: usize = 200;
 /// The observer's findings with one id, the worst first.
 pub const FINDINGS_PER_ID_MAX: usize = 20;
 
+/// The time for which a link may be without a broker. A lease of a minute ends first, and a busy broker asks later.
+pub const LINK_UNASSIGNED_MAX: Duration = Duration::from_secs(90);
+
+/// The lag from which a link is behind. One that keeps up has a few seconds.
+pub const LINK_LAG_MAX: Duration = Duration::from_secs(300);
+
 /// The lines of evidence in one finding.
 pub const EVIDENCE_MAX: usize = 5;
 

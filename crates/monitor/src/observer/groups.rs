@@ -5,14 +5,16 @@
 //!
 //! **A stall** is measured by the observer's own clock, because timestamps are the producers' choice. A partition
 //! *waits* from the observation that finds readable records behind the committed offset until that offset moves.
+//!
+//! **A mirrored topic** has the offsets of groups that run at its source. They are judged only while they have members here.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use ottla_control_api::{
     CallError, ControlPlane, SURVEY_PAGE, ShareProgress, SurveyedGroup, SurveyedOffset,
 };
-use ottla_model::{GroupId, PartitionId, PartitionIndex};
+use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -167,6 +169,7 @@ pub(super) struct ObservedGroups {
 /// The surroundings of one observation of groups.
 pub(super) struct GroupBasis<'a> {
     pub topics: &'a ObservedTopics,
+    pub mirrors: &'a BTreeSet<TopicId>,
     pub previous: &'a ObservedGroups,
     pub options: &'a ObserverOptions,
     pub time_ms: i64,
@@ -252,6 +255,11 @@ impl GroupBasis<'_> {
         !is_other && group.offsets.iter().any(|offset| offset.lag() > 0)
     }
 
+    /// Whether a link copies the group's offsets in a topic, and nobody here reads it.
+    fn is_copied(&self, group: &SurveyedGroup, topic: TopicId) -> bool {
+        group.members == 0 && self.mirrors.contains(&topic)
+    }
+
     /// The latest offset whose records were deleted unread. A marker at the end of a partition is never read.
     fn loss(&self, group: &SurveyedGroup, earlier: &ObservedGroup) -> Option<RecordLoss> {
         let is_overtaken = |offset: &&SurveyedOffset| {
@@ -260,7 +268,9 @@ impl GroupBasis<'_> {
             });
             has_deleted && offset.bounds.log_start.0 - offset.committed.0 > 1
         };
-        let found = group.offsets.iter().find(is_overtaken);
+        let mut own =
+            group.offsets.iter().filter(|one| !self.is_copied(group, one.partition.topic));
+        let found = own.find(is_overtaken);
         let latest = found.map(|offset| RecordLoss { offset: *offset, seen: self.now });
         latest.or(earlier.loss).filter(|loss| self.now - loss.seen < LOSS_REPORTED)
     }
@@ -291,7 +301,7 @@ impl GroupBasis<'_> {
             let waits_since = before
                 .and_then(|one| one.waits_since)
                 .or(begins.then_some(self.now))
-                .filter(|_| unread > 0);
+                .filter(|_| unread > 0 && !self.is_copied(group, surveyed.partition.topic));
             if let Some(known) = before.and_then(|one| one.surveyed.unread_since_ms)
                 && surveyed.committed >= surveyed.bounds.log_start
             {
@@ -342,6 +352,9 @@ impl GroupBasis<'_> {
         let mut unread = Vec::new();
         for (figures, offsets) in group.topics() {
             let topic = offsets[0].surveyed.partition.topic;
+            if self.is_copied(surveyed, topic) {
+                continue;
+            }
             let bounds = &self.topics.by_name[&figures.topic].bounds;
             let all = (0..).map(|index| PartitionId { topic, index: PartitionIndex(index) });
             let lacking = all.zip(bounds).filter(|(partition, _)| {

@@ -14,12 +14,13 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `skew`, `groups`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `links`, `purge`, `totals` | the figures |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
 mod checks;
 mod groups;
+mod links;
 mod purge;
 mod series;
 mod skew;
@@ -43,6 +44,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 use self::groups::ObservedGroups;
+use self::links::ObservedLinks;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
 use crate::activity::NodeActivity;
@@ -92,6 +94,7 @@ struct Observation {
     /// By topic.
     hot_partitions: BTreeMap<String, skew::HotPartition>,
     groups: ObservedGroups,
+    links: ObservedLinks,
     objects: SurveyedObjects,
     purge: ObservedPurge,
     tables: Vec<CrowdedTable>,
@@ -190,9 +193,16 @@ impl Observer {
         }
         seen.topics = ObservedTopics::survey(control).await?;
         seen.topics.add_traffic(&previous.topics, &seen.activities, options.topics_max);
+        seen.links = ObservedLinks::survey(control).await?;
+        seen.links.follow(&previous.links, seen.time_ms);
         seen.hot_partitions = skew::hot_partitions(&seen, previous);
+        // A link chooses the partitions that it copies first.
+        for name in seen.links.by_name.values().flat_map(|link| &link.mirrors) {
+            seen.hot_partitions.remove(name);
+        }
         let basis = groups::GroupBasis {
             topics: &seen.topics,
+            mirrors: &seen.links.mirrors,
             previous: &previous.groups,
             options,
             time_ms: seen.time_ms,
@@ -208,12 +218,14 @@ impl Observer {
         seen.findings = checks::all(&seen, options);
         facts.observed.clone_from(&seen.findings);
         series::set_gauges(self.metrics.monitor(), &seen, &Diagnosis::of(&facts));
+        seen.links.set_gauges(self.metrics.jobs(), &previous.links, seen.time_ms);
         Ok(seen)
     }
 
     fn withdraw(&self) {
         self.latest.send_replace(None);
         series::clear_gauges(self.metrics.monitor());
+        ObservedLinks::clear_gauges(self.metrics.jobs());
     }
 
     /// Converts the series of topics and groups, off the serving threads. `None` unless this node observes.

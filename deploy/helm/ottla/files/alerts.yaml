@@ -228,6 +228,24 @@ groups:
           summary: Objects are not merged, deleted or read as they should be.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
 
+      - alert: OttlaLinkFailing
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"link_failing|link_topic_stopped|link_deleted"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Mirrored topics do not follow their source.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
+
+      - alert: OttlaLinkLagging
+        expr: |
+          max by (namespace, job, link) (ottla_link_lag_seconds{job=~".+"}) > 300
+          unless max by (namespace, job, link) (ottla_link_paused{job=~".+"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: A link is more than five minutes behind its source.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#link_lagging
+
       - alert: OttlaGroupStalled
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="group_stalled"}) > 0
         for: 5m

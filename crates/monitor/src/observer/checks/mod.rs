@@ -3,6 +3,7 @@
 mod clients;
 mod consumers;
 mod failures;
+mod links;
 mod nodes;
 mod storage;
 mod tables;
@@ -24,6 +25,11 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::deletions(seen).into_iter().collect(),
         storage::purge(seen).into_iter().collect(),
         tables::crowded(seen),
+        links::each(seen, links::failing),
+        links::each(seen, links::stopped),
+        links::each(seen, links::deleted),
+        links::each(seen, links::incomplete),
+        links::each(seen, links::lagging),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         failures::throttled_clients(seen),
