@@ -21,13 +21,13 @@ pub enum OffsetContent {
 
 /// The records and markers of some batches.
 #[derive(Debug, Default)]
-pub struct DecodedRecords {
+pub struct ComparedRecords {
     pub by_offset: BTreeMap<Offset, OffsetContent>,
     /// The offset behind the last batch; `None` without one.
     pub end: Option<Offset>,
 }
 
-impl DecodedRecords {
+impl ComparedRecords {
     /// Decodes the first batches, at least one. `aborted` has the aborted transactions of their response.
     pub fn of(batches: &Bytes, aborted: Vec<(i64, i64)>) -> Result<Self, String> {
         let mut decoded = Self::default();

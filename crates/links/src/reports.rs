@@ -8,7 +8,7 @@ use crate::settings::LinkSettings;
 /// The phase of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum LinkState {
+pub enum LinkPhase {
     /// No node has taken it yet.
     Starting,
     /// A node copies.
@@ -27,7 +27,7 @@ pub struct LinkSummary {
     /// Its name.
     pub name: String,
     /// Its phase.
-    pub state: LinkState,
+    pub state: LinkPhase,
     /// Its settings.
     pub settings: LinkSettings,
     /// The id of the source's cluster.

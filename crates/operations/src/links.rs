@@ -10,7 +10,7 @@ use ottla_client::http::percent_encoded;
 use ottla_config::show_duration;
 use ottla_env::delay;
 use ottla_links::reports::{
-    CreateLinkOptions, CreatedLink, LinkPlan, LinkState, LinkStatus, LinkSummary, LinkedTopicState,
+    CreateLinkOptions, CreatedLink, LinkPhase, LinkPlan, LinkStatus, LinkSummary, LinkedTopicState,
     SwitchReport, VerifyStep,
 };
 use ottla_model::{counted, printable};
@@ -186,8 +186,8 @@ fn backlog(status: &LinkStatus) -> Result<Option<String>, Failure> {
     }
     let pending = topics(LinkedTopicState::Pending).count();
     Ok(match state {
-        LinkState::Switched => None,
-        LinkState::Paused => {
+        LinkPhase::Switched => None,
+        LinkPhase::Paused => {
             return unhealthy(format!("link {name} is paused; run `ottla link resume {name}`"));
         }
         _ if !status.is_current => error.clone().or(Some("the source has not answered".to_owned())),

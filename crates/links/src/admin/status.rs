@@ -14,7 +14,7 @@ use super::{FoundLink, Links, belongs_to, distance, find, topics_of};
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::{LinkInventory, TopicRelation, conflict};
 use crate::limits::{AGED_PARTITIONS_MAX, STATUS_TIME_MAX};
-use crate::reports::{LinkState, LinkStatus, LinkSummary, LinkedTopic, LinkedTopicState};
+use crate::reports::{LinkPhase, LinkStatus, LinkSummary, LinkedTopic, LinkedTopicState};
 use crate::settings::StoredLink;
 use crate::source::{EARLIEST, LATEST, SourceCluster, SourceFetch, SourcePartition};
 
@@ -59,7 +59,7 @@ impl Links {
         let link = summary(&found, &topics);
         let topics = topics.iter().map(|topic| linked_topic(topic)).collect();
         let mut status = LinkStatus { link, is_current: false, source_records: 0, topics };
-        if status.link.state != LinkState::Switched {
+        if status.link.state != LinkPhase::Switched {
             let measured =
                 timeout(STATUS_TIME_MAX, Box::pin(self.add_lag(&mirrors, &found, &mut status)))
                     .await;
@@ -177,11 +177,11 @@ fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
     let mirrored_topics = topics.iter().filter(|topic| topic.settings.is_mirrored).count();
     let error = entry.failure.as_deref().map(str::to_owned).or(health.source_error);
     let state = match entry.is_paused {
-        true if mirrored_topics == 0 && !topics.is_empty() => LinkState::Switched,
-        true => LinkState::Paused,
-        false if error.is_some() => LinkState::Failing,
-        false if found.status.lease.is_some() => LinkState::Running,
-        false => LinkState::Starting,
+        true if mirrored_topics == 0 && !topics.is_empty() => LinkPhase::Switched,
+        true => LinkPhase::Paused,
+        false if error.is_some() => LinkPhase::Failing,
+        false if found.status.lease.is_some() => LinkPhase::Running,
+        false => LinkPhase::Starting,
     };
     let stopped = topics.iter().filter_map(|topic| {
         let reason = topic.configs.get(MirrorConfigs::STOPPED)?;
@@ -190,7 +190,7 @@ fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
             topic.name
         ))
     });
-    let is_over = state == LinkState::Switched;
+    let is_over = state == LinkPhase::Switched;
     LinkSummary {
         name: entry.definition.name.to_string(),
         state,

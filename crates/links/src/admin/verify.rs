@@ -18,11 +18,11 @@ use super::{Links, distance, find, named_topics};
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::source_identity;
 use crate::limits::{DIFFERENCES_MAX, VERIFY_BYTES, VERIFY_STEP_TIME};
-use crate::records::{DecodedRecords, OffsetContent};
+use crate::records::{ComparedRecords, OffsetContent};
 use crate::reports::{VerifyCursor, VerifyStep};
 use crate::source::{EARLIEST, LATEST, SourceCluster, SourceFetch, SourcePartition, SourceTopic};
 
-struct Verification<'a> {
+struct MirrorComparison<'a> {
     mirrors: &'a MirrorService,
     source: SourceCluster,
     step: VerifyStep,
@@ -55,7 +55,7 @@ impl Links {
                 Box::pin(super::status::missing_topics(&mut source, &mirrors)).await?;
         }
         let deadline = Instant::now() + VERIFY_STEP_TIME;
-        let mut verification = Verification { mirrors: &mirrors, source, step, deadline };
+        let mut verification = MirrorComparison { mirrors: &mirrors, source, step, deadline };
         for local in named_topics(&mirrors, name, topics).await? {
             if from.as_ref().is_some_and(|from| local.name.as_str() < from.topic.as_str()) {
                 continue;
@@ -84,7 +84,7 @@ impl Links {
     }
 }
 
-impl Verification<'_> {
+impl MirrorComparison<'_> {
     async fn compare_topic(
         &mut self,
         local: &Arc<TopicInfo>,
@@ -156,8 +156,8 @@ impl Verification<'_> {
         let decode = move || {
             let aborted =
                 own.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect();
-            let own = DecodedRecords::of(&Bytes::from(own.pieces.concat()), aborted)?;
-            Ok((own, DecodedRecords::of(&theirs.records, theirs.aborted)?))
+            let own = ComparedRecords::of(&Bytes::from(own.pieces.concat()), aborted)?;
+            Ok((own, ComparedRecords::of(&theirs.records, theirs.aborted)?))
         };
         let decoded: Result<_, String> =
             spawn_blocking(decode).await.map_err(LinkError::invalid)?;

@@ -29,7 +29,7 @@ use crate::limits::{
     CALLS_AT_ONCE, FETCH_BYTES, FETCH_PAUSE, FETCH_PAUSE_PER_PARTITION, FETCH_WAIT, FETCHES_BYTES,
     HEALTH_INTERVAL, OBJECT_BYTES, OBJECT_LINGER, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
 };
-use crate::records::DecodedRecords;
+use crate::records::ComparedRecords;
 use crate::source::{FetchTerms, SourceConnection, SourceFetch, SourcePart};
 
 /// The interval at which the lag is measured.
@@ -397,7 +397,7 @@ async fn agrees(
         Err(error) => return Err(error.into()),
     };
     let is_same = batch::parse(&own).is_ok_and(|own| own.crc == header.crc);
-    let decoded = |batches| DecodedRecords::of(batches, Vec::new()).ok();
+    let decoded = |batches| ComparedRecords::of(batches, Vec::new()).ok();
     let is_contradicted =
         || decoded(&own).zip(decoded(&theirs)).is_none_or(|(own, theirs)| own.contradicts(&theirs));
     Ok((id, (is_same || !is_contradicted()).then_some(header)))

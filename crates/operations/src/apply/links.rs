@@ -82,9 +82,9 @@ pub struct LinkChanges {
 }
 
 /// Reads the secrets in files, and asks nobody.
-struct SecretFiles;
+struct ManifestSecrets;
 
-impl SecretPrompts for SecretFiles {
+impl SecretPrompts for ManifestSecrets {
     fn read(&self, path: &Path, _: &str) -> Result<String, Failure> {
         read_secret_file(path)
     }
@@ -105,7 +105,7 @@ impl LinkEntry {
         if self.name.is_empty() || self.source.is_empty() {
             return Err("a link needs a name and a source".to_owned());
         }
-        let read = |file| ClientOptions::read(&directory.join(file))?.portable(&SecretFiles);
+        let read = |file| ClientOptions::read(&directory.join(file))?.portable(&ManifestSecrets);
         let client = self.source_config_file.map(read).transpose();
         let client = client.map_err(|failure| failure.to_string())?;
         let rate = self.rate.as_deref().map(parse_size).transpose()?;
