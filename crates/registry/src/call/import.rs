@@ -30,6 +30,25 @@ impl RegistryCall<'_> {
         }
     }
 
+    /// Imports a version that has an id, whatever the mode and the alias of its subject. Needs ALTER on the cluster.
+    pub async fn import(
+        &self,
+        subject: &SubjectName,
+        request: &NewSchema,
+    ) -> RegistryResult<SubjectVersion> {
+        subject.check_registrable()?;
+        request.wanted_id().ok_or_else(|| RegistryError::invalid_schema("it has no id"))?;
+        let mut attempts = self.attempts();
+        loop {
+            let transaction = &mut self.begin();
+            let versions = transaction.versions(subject).await?;
+            match Box::pin(self.try_to_import(transaction, subject, request, &versions)).await? {
+                Some(version) => return Ok(version),
+                None => attempts.after_conflict().await?,
+            }
+        }
+    }
+
     /// `None` after a conflict. Needs ALTER on the cluster: all subjects of a context share its ids.
     pub(super) async fn try_to_import(
         &self,

@@ -44,11 +44,29 @@ impl RegistryCall<'_> {
         subject: &SubjectName,
         change: Option<SubjectConfig>,
     ) -> RegistryResult<SubjectConfig> {
+        self.edit_config(subject, change, true).await
+    }
+
+    /// The same, but it keeps no field.
+    pub async fn replace_config(
+        &self,
+        subject: &SubjectName,
+        config: Option<SubjectConfig>,
+    ) -> RegistryResult<SubjectConfig> {
+        self.edit_config(subject, config, false).await
+    }
+
+    async fn edit_config(
+        &self,
+        subject: &SubjectName,
+        change: Option<SubjectConfig>,
+        keeps_others: bool,
+    ) -> RegistryResult<SubjectConfig> {
         self.require_to_change_settings(subject)?;
         let described =
             String::from_utf8_lossy(&json_of(&change.as_ref().map(summary))).into_owned();
         let audit = self.audit("AlterSchemaConfig", subject).with("config", described);
-        let changed = self.write_config(subject, change).await;
+        let changed = self.write_config(subject, change, keeps_others).await;
         audit.finish(&changed);
         changed
     }
@@ -57,6 +75,7 @@ impl RegistryCall<'_> {
         &self,
         subject: &SubjectName,
         change: Option<SubjectConfig>,
+        keeps_others: bool,
     ) -> RegistryResult<SubjectConfig> {
         let mut attempts = self.attempts();
         loop {
@@ -66,8 +85,8 @@ impl RegistryCall<'_> {
                 return Err(RegistryError::unknown_subject(subject));
             }
             settings.mode.check_writable(subject)?;
-            let config =
-                change.clone().map(|change| change.over(settings.own_config.unwrap_or_default()));
+            let kept = settings.own_config.filter(|_| keeps_others).unwrap_or_default();
+            let config = change.clone().map(|change| change.over(kept));
             config.iter().try_for_each(SubjectConfig::check)?;
             transaction.put(self.keys.config(subject), config.as_ref());
             if self.commit(transaction).await? {
