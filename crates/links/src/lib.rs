@@ -10,6 +10,7 @@
 //! | `worker` | the job: follows topics, copies records, and follows groups and the rest |
 //! | `inventory` | the topics of both sides, and the action for each |
 //! | `configs`, `groups`, `records` | the configs and offsets to copy; the comparison of records |
+//! | `extras` | the copy of ACLs, quotas and schemas |
 //! | `source` | requests to the source, in the versions that it knows |
 //! | `settings`, `sealing` | the definition of a link; the encryption of its credentials |
 //! | `reports`, `error`, `limits` | results, errors and bounds |
@@ -17,6 +18,7 @@
 mod admin;
 mod configs;
 mod error;
+mod extras;
 mod groups;
 mod inventory;
 mod limits;

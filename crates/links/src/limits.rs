@@ -20,6 +20,12 @@ pub const FETCH_BYTES: [usize; 2] = [1 << 20, 16 << 20];
 /// The records of one partition in a fetch. Kafka cuts the last batch, which is then fetched again.
 pub const PARTITION_BYTES: usize = 8 << 20;
 
+/// The decompressed bytes of one message of the formats v0 and v1. Producers have sent about 1 MiB at most.
+pub const WRAPPER_BYTES_MAX: usize = 64 << 20;
+
+/// The conversion of those formats ends at these plain bytes, for one partition in one response.
+pub const CONVERTED_BYTES: usize = 8 << 20;
+
 /// The time for which the source holds a fetch without records.
 pub const FETCH_WAIT: Duration = Duration::from_millis(500);
 
@@ -40,6 +46,24 @@ pub const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The interval of the copy of configs, ACLs, quotas and schemas.
 pub const SETTINGS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The ACLs or quotas of one call to this cluster.
+pub const ENTRIES_PER_CALL: usize = 1_000;
+
+/// A command ends with the note of a copied entry that reaches this.
+pub const LEDGER_COMMIT_BYTES: usize = 256 << 10;
+
+/// The subjects that a round compares while the source has no new subject and no new id. Each costs up to five requests.
+pub const SUBJECTS_PER_ROUND: usize = 10;
+
+/// The subjects that are read or written at a time.
+pub const REGISTRY_CALLS_AT_ONCE: usize = 16;
+
+/// The passes over the schemas that wait for their references. A longer chain continues in a later round.
+pub const REFERENCE_PASSES_MAX: usize = 64;
+
+/// The time of a promotion for the ACLs, and the same for the quotas and for the schemas.
+pub const LAST_EXTRAS_TIME_MAX: Duration = Duration::from_secs(25);
 
 /// A pause lasts at least so many times as long as the work before it, so that a large source is asked less often.
 pub const PAUSE_PER_WORK: u32 = 4;

@@ -16,6 +16,7 @@ use ottla_model::{AclOperation, JobId, Offset, printable};
 use ottla_service::{Caller, MirrorService, Service};
 
 use crate::error::{LinkError, LinkErrorKind, LinkResult};
+use crate::extras::forget_copies;
 use crate::inventory::is_mirror_of;
 use crate::reports::{CreateLinkOptions, CreatedLink, LinkPlan, PlannedAction};
 use crate::sealing::LinkSecret;
@@ -139,6 +140,7 @@ impl Links {
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Vec<String>, LinkError> {
         let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
         self.service.delete_job(caller, job_of(&mirrors, name).await?.0).await?;
+        forget_copies(&mirrors, name).await?;
         let topics = topics_of(&mirrors, name).await?;
         let mirrored = topics.iter().filter(|topic| topic.settings.is_mirrored);
         Ok(mirrored.map(|topic| topic.name.to_string()).collect())

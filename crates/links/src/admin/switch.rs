@@ -12,12 +12,13 @@ use ottla_control_api::{JobStatus, LinkHealth, MirrorConfigs};
 use ottla_env::delay;
 use ottla_format::command::{CopiedGroup, MirrorChange};
 use ottla_model::{AclOperation, Offset, TopicId, printable};
-use ottla_service::{Caller, MirrorService};
+use ottla_service::{Caller, MirrorService, Service};
 
 use super::status::MeasuredLag;
 use super::{Links, find, job_of, named_topics};
 use crate::configs::copy_configs;
 use crate::error::{LinkError, LinkErrorKind, LinkResult};
+use crate::extras::{ExtrasTarget, copy_extras};
 use crate::groups::copied_groups;
 use crate::inventory::{LinkInventory, MirroredTopic, conflict};
 use crate::limits::{CALLS_AT_ONCE, QUIET_TIME};
@@ -52,8 +53,13 @@ impl Links {
         let mut report = SwitchReport::default();
         if !wanted.is_empty() || (is_whole && !(has_topics && found.status.entry.is_paused)) {
             let mut source = SourceCluster::new(&self.open(&found)?);
-            let promotion =
-                Promotion { mirrors: &mirrors, wanted: &wanted, is_whole, job: &found.status };
+            let promotion = Promotion {
+                service: &self.service,
+                mirrors: &mirrors,
+                wanted: &wanted,
+                is_whole,
+                job: &found.status,
+            };
             report = match Box::pin(promotion.attempt(&mut source)).await {
                 Err(error) if error.kind == LinkErrorKind::Source => {
                     waiting(format!("{error}; `ottla link failover` needs no source"))
@@ -105,6 +111,7 @@ impl Links {
 }
 
 struct Promotion<'a> {
+    service: &'a Service,
     mirrors: &'a MirrorService,
     /// The mirrors to switch.
     wanted: &'a [Arc<TopicInfo>],
@@ -131,6 +138,9 @@ impl Promotion<'_> {
         }
         delay(QUIET_TIME).await;
         let denied = copy_configs(source, self.mirrors, &topics).await?;
+        let link = &self.job.entry.definition.name;
+        let target = ExtrasTarget { link, service: self.service, mirrors: self.mirrors };
+        let extras = Box::pin(copy_extras(source, target)).await;
         let later = source.metadata().await?;
         let is_same = |topic: &MirroredTopic| {
             let now = later.topics.get(&topic.source.name);
@@ -152,7 +162,7 @@ impl Promotion<'_> {
         let switched = switch(self.mirrors, &source.link.name, self.wanted, &after.groups).await?;
         let conflicts =
             inventory.topics.iter().filter_map(|(topic, relation)| conflict(topic, relation));
-        let may_be_missing = conflicts.chain(denied).chain(after.problems).collect();
+        let may_be_missing = conflicts.chain(denied).chain(after.problems).chain(extras).collect();
         Ok(SwitchReport { switched, may_be_missing, ..SwitchReport::default() })
     }
 

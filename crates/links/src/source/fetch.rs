@@ -9,12 +9,12 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest};
 use ottla_client::kafka::topic_name;
 use ottla_model::Offset;
-use ottla_wire::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
+use ottla_wire::batch::{self, BatchHeader};
 use ottla_wire::batch_error::BatchError;
 
-use super::{SourceCluster, SourceConnection, SourcePartition, check_source_code};
+use super::{SourceCluster, SourceConnection, SourcePartition, check_source_code, legacy};
 use crate::error::{LinkError, LinkResult};
-use crate::limits::PARTITION_BYTES;
+use crate::limits::{CONVERTED_BYTES, PARTITION_BYTES};
 
 /// The first version that names topics by their ids.
 const WITH_IDS: i16 = 13;
@@ -47,14 +47,37 @@ pub struct SourcePart {
     pub aborted: Vec<(i64, i64)>,
 }
 
-/// The whole batches of a response, up to the first error.
+/// The whole batches of a response, up to the first error. Messages of the old formats become batches, as far as
+/// [`CONVERTED_BYTES`] allows: the next fetch has the rest.
 pub fn whole_batches(
     records: &Bytes,
 ) -> impl Iterator<Item = Result<(BatchHeader, Bytes), String>> {
-    batch::walk(records).map_while(|batch| match batch {
-        Ok((header, bytes)) => Some(Ok((header, records.slice_ref(bytes)))),
-        Err(BatchError::Truncated { .. }) => None,
-        Err(error) => Some(Err(error.to_string())),
+    let mut rest = records.clone();
+    let mut converted_bytes = 0;
+    std::iter::from_fn(move || {
+        // Only a success puts the further bytes back.
+        let mut bytes = std::mem::take(&mut rest);
+        if legacy::is_legacy(&bytes) {
+            if converted_bytes >= CONVERTED_BYTES {
+                return None;
+            }
+            let converted = match legacy::convert(&bytes)? {
+                Ok(converted) => converted,
+                Err(reason) => return Some(Err(reason)),
+            };
+            converted_bytes += converted.plain_bytes;
+            rest = bytes.split_off(converted.length);
+            let header = batch::parse(&converted.batch).expect("the conversion has built it");
+            return Some(Ok((header, converted.batch)));
+        }
+        match batch::parse(&bytes) {
+            Ok(header) => {
+                rest = bytes.split_off(header.length as usize);
+                Some(Ok((header, bytes)))
+            }
+            Err(BatchError::Empty | BatchError::Truncated { .. }) => None,
+            Err(error) => Some(Err(error.to_string())),
+        }
     })
 }
 
@@ -112,7 +135,7 @@ impl SourceConnection {
         wanted: &[SourceFetch],
         parts: &mut [SourcePart],
     ) -> LinkResult<()> {
-        let has_records = |part: &SourcePart| part.records.len() >= BATCH_HEADER_BYTES;
+        let has_records = |part: &SourcePart| !part.records.is_empty();
         let served = wanted.iter().zip(&*parts).filter(|(_, part)| has_records(part));
         let mut names: Vec<&str> = served.map(|(one, _)| &*one.partition.topic.name).collect();
         names.sort_unstable();

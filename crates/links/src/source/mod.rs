@@ -3,6 +3,7 @@
 mod configs;
 mod fetch;
 mod groups;
+mod legacy;
 mod offsets;
 
 use std::collections::BTreeMap;

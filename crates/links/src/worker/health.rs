@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::LinkRun;
+use crate::extras::ExtraKind;
 use crate::limits::{HEALTH_INTERVAL, IDLE_HEALTH_INTERVAL, PROBLEM_BYTES_MAX, PROBLEMS_MAX};
 
 /// The interval of the look for news, and for the end of the lease.
@@ -23,6 +24,7 @@ pub enum ProblemSubject {
     Topics,
     Configs,
     Groups,
+    Extras(ExtraKind),
 }
 
 /// The notes that the loops leave for each other, and for the checkpoint.

@@ -5,12 +5,14 @@
 //! | `topics` | creates, grows, configures and stops mirrors; publishes the topics to copy |
 //! | `copier`, `partition`, `fetcher` | copies records |
 //! | `offsets` | copies the offsets of groups |
+//! | `extras` | copies ACLs, quotas and schemas |
 //! | `health` | stores the lag and the problems as the job's checkpoint |
 //!
 //! An error of the source ends no loop: each repeats its round, and the checkpoint has the reason. An error of this cluster
 //! in the copier ends the step, and the next one begins from the committed ends.
 
 mod copier;
+mod extras;
 mod fetcher;
 mod health;
 mod offsets;
@@ -134,6 +136,7 @@ impl Job for LinkJob {
             error = Box::pin(health::report(&shared, run)) => Err(error),
             never = Box::pin(topics::follow(&shared)) => never,
             never = Box::pin(offsets::follow(&shared)) => never,
+            never = Box::pin(extras::follow(&shared)) => never,
             error = Box::pin(copier.run()) => Err(error),
         }
     }
