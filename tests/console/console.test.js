@@ -190,3 +190,23 @@ test('one of 10,000 topics is reached by keyboard', async t => {
   await page.keyboard.press('Enter')
   await page.sees('ottla topic describe tenant-9876')
 })
+
+test('a link shows its topics and problems, and is paused and resumed', async t => {
+  const page = await openAs(t, 'admin', 'links')
+  await page.sees('There is no link')
+  const settings = { source: [process.env.LINK_SOURCE], exclude_groups: [MARKUP] }
+  assert.equal(await status(await sessionOf(page), 'POST', 'links', { name: 'east', settings }), 200)
+  await page.sees('running')
+  await inspect(page, 'links')
+  await runShown(page)
+  await page.getByRole('link', { name: 'east' }).click()
+  for (const text of ['mirroring', 'invoices', 'orders exists here', MARKUP]) await page.sees(text)
+  await inspect(page, 'link')
+  await runShown(page)
+  for (const [verb, next, isPaused] of [['Pause', 'Resume', true], ['Resume', 'Pause', false]]) {
+    await page.push(`${verb} link`)
+    await page.push(verb)
+    await page.sees(`${next} link`)
+    assert.equal(JSON.parse(ottla('link status east --json')).state === 'paused', isPaused)
+  }
+})

@@ -7,6 +7,7 @@ import { brand, finishOidc, loginPage } from './login.js'
 import { brokers } from './pages/brokers.js'
 import { clients } from './pages/clients.js'
 import { groups } from './pages/groups.js'
+import { links } from './pages/links.js'
 import { overview } from './pages/overview.js'
 import { records } from './pages/records.js'
 import { schemas } from './pages/schemas.js'
@@ -14,7 +15,7 @@ import { security } from './pages/security.js'
 import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 
-const PAGES = new Map(Object.entries({ overview, topics, records, schemas, groups, clients, brokers, storage, security }))
+const PAGES = new Map(Object.entries({ overview, topics, records, schemas, groups, links, clients, brokers, storage, security }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]

@@ -9,7 +9,7 @@ use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::process::run;
 use ottla_tests::security::{ADMIN, OidcProvider, PASSWORD};
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, http, root, tool};
+use ottla_tests::{Scratch, http, root, tool, topic};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -22,7 +22,12 @@ use super::workload::client_config;
 async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console")?;
-    let cluster = run_in_chromium(&scratch, "console.test.js").await?;
+    let source = Ottla::start_new(&scratch).await?;
+    for name in ["invoices", "orders"] {
+        topic::create(&source.bootstrap(), name, 1).await?;
+    }
+    let variables = [("LINK_SOURCE", source.bootstrap())];
+    let cluster = run_in_chromium(&scratch, "console.test.js", &variables).await?;
     cluster.brokers[0].until_logged(&["ResetOffsets", "billing"]).await?;
     scratch.done();
     Ok(())
@@ -32,7 +37,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
 async fn the_console_agrees_with_the_commands_and_audits_its_changes() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console-work")?;
-    let cluster = run_in_chromium(&scratch, "daily-work.test.js").await?;
+    let cluster = run_in_chromium(&scratch, "daily-work.test.js", &[]).await?;
     let broker = &cluster.brokers[0];
     for [action, name] in [
         ["CreateTopics", "refunds"],
@@ -53,7 +58,11 @@ async fn the_console_agrees_with_the_commands_and_audits_its_changes() -> Result
 }
 
 /// Runs a file of `tests/console` against a secured cluster, and returns that.
-async fn run_in_chromium(scratch: &Scratch, file: &str) -> Result<Cluster> {
+async fn run_in_chromium(
+    scratch: &Scratch,
+    file: &str,
+    variables: &[(&str, String)],
+) -> Result<Cluster> {
     let mut cluster = Cluster::new(scratch, 1, &["a", "b"], None)?
         .with_http()?
         .env("OTTLA__MONITORING__INTERVAL", "1s")
@@ -96,6 +105,7 @@ async fn run_in_chromium(scratch: &Scratch, file: &str) -> Result<Cluster> {
         "NODE_PATH",
         std::env::join_paths([tool("console/node_modules")?, tool("node/node_modules")?])?,
     );
+    tests.envs(variables.iter().cloned());
     run(tests, 5 * SOON).await?;
     Ok(cluster)
 }

@@ -40,6 +40,7 @@ const FILES: &[(&str, &str)] = embedded![
     "pages/schemas.js",
     "pages/groups.js",
     "pages/reset.js",
+    "pages/links.js",
     "pages/clients.js",
     "pages/storage.js",
     "pages/security.js",
