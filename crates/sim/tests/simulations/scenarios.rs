@@ -96,3 +96,8 @@ fn a_stored_job_moves_after_a_hang_and_a_kill_and_its_old_workers_are_fenced() {
 fn no_schema_id_is_given_twice_or_lost() {
     assert_rules_hold(Subject::Schemas);
 }
+
+#[test]
+fn a_mirror_has_the_records_of_its_source_and_loses_no_later_write() {
+    assert_rules_hold(Subject::Links);
+}

@@ -20,6 +20,7 @@ mod identities;
 mod inline;
 mod jobs;
 mod late_requests;
+mod links;
 mod merges;
 mod observer;
 mod outages;
@@ -92,6 +93,8 @@ pub enum Subject {
     Jobs,
     /// The ids of schemas.
     Schemas,
+    /// Two clusters with a link.
+    Links,
 }
 
 struct Scenario {
@@ -103,7 +106,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 20] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -123,6 +126,7 @@ impl Subject {
         Self::Clocks,
         Self::Jobs,
         Self::Schemas,
+        Self::Links,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -146,6 +150,7 @@ impl Subject {
             Self::Clocks => clocks::SCENARIOS,
             Self::Jobs => jobs::SCENARIOS,
             Self::Schemas => schemas::SCENARIOS,
+            Self::Links => links::SCENARIOS,
         }
     }
 }

@@ -21,6 +21,7 @@ use ottla_format::command::{
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
+use super::links;
 use super::share::ShareDefect;
 use super::{merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
@@ -158,6 +159,10 @@ pub enum RuleDefect {
     ConditionsIgnored,
     /// The registry does not hear that the end of the log was given up.
     LossesNotShown,
+    /// The append of a link's stale worker is placed at the present end, under the present lease.
+    StaleCopierAccepted,
+    /// A mirror remembers the producers of its copied batches.
+    CopiedProducersRemembered,
     /// A rule of share groups is missing.
     Share(ShareDefect),
 }
@@ -249,6 +254,12 @@ impl ControlPlane for BrokenRule {
                 let applied = self.inner.propose(command);
                 let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
                 Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
+            }
+            (RuleDefect::StaleCopierAccepted, CommandBody::AppendCopies(append)) => {
+                Box::pin(links::append_despite_fence(Arc::clone(&self.inner), append.clone()))
+            }
+            (RuleDefect::CopiedProducersRemembered, CommandBody::CommitObjects(commit)) => {
+                links::commit_with_copied_producers(&*self.inner, commit.clone())
             }
             (RuleDefect::ConditionsIgnored, CommandBody::ChangeDocuments(change)) => {
                 let change = DocumentChange { conditions: Vec::new(), ..change.clone() };

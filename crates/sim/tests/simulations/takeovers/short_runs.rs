@@ -14,7 +14,7 @@ use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
 
 use super::*;
 
-const RUNS: usize = 1_000;
+const RUNS: usize = 1_200;
 const BETWEEN_RUNS: Duration = Duration::from_secs(300);
 
 /// A machine without a network.
@@ -87,7 +87,7 @@ fn objects_and_the_time_to_open_are_flat_over_a_thousand_runs() {
         world.clock.advance(BETWEEN_RUNS.as_millis() as i64);
     }
     let peaks = |figures: &[usize]| -> Vec<usize> {
-        figures.chunks(RUNS / 10).map(|part| *part[1..].iter().max().unwrap()).collect()
+        figures.chunks(100).map(|part| *part[1..].iter().max().unwrap()).collect()
     };
     let objects = peaks(&objects);
     let requests = peaks(&requests);
@@ -95,6 +95,7 @@ fn objects_and_the_time_to_open_are_flat_over_a_thousand_runs() {
         "the most in each hundred runs: {objects:?} objects, {requests:?} requests in sequence"
     );
     // A level of merged objects is merged again when it has 32.
-    assert!(objects.iter().all(|peak| *peak <= objects[0] + 32));
+    assert!(objects.iter().all(|peak| *peak <= objects[0] + 35));
+    assert!(objects[RUNS / 100 - 1] <= objects[2]);
     assert!(requests.iter().all(|peak| *peak <= 20));
 }

@@ -1,0 +1,289 @@
+//! A link between two clusters, through kills, a cut and a stale worker, and through a failover and its reversal.
+//!
+//! K1: after a promotion, both sides give a `read_committed` reader the same records at the same offsets.
+//! K2: a record that is acknowledged after a switch is at its offset. K3: a reversal loses no committed record.
+
+mod defects;
+mod sites;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_env::delay;
+use ottla_links::reports::CreateLinkOptions;
+use ottla_links::{LinkDefinition, LinkSecret, LinkSettings, Links};
+use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ProducerId};
+use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
+use ottla_service::{Caller, IsolationLevel, Service, ServiceError};
+use ottla_wire::batch;
+use ottla_wire::decompress::Scratch;
+use ottla_wire::fetched::{AbortedProducers, PlainBatch, end_of};
+
+pub(super) use self::defects::{append_despite_fence, commit_with_copied_producers};
+use self::sites::{EAST, Sites, WEST};
+use super::{RuleDefect, Scenario};
+use crate::nodes::layout::Layout;
+use crate::nodes::lock;
+use crate::nodes::world::World;
+use crate::protocol::checker::Violation;
+
+const TOPIC: &str = "orders";
+const LINK: &str = "link";
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "link_through_faults",
+        layout: Layout::one_node,
+        run: copy_through_faults,
+        defect: Some((RuleDefect::StaleCopierAccepted, "K1")),
+    },
+    Scenario {
+        name: "failover_and_back",
+        layout: Layout::one_node,
+        run: fail_over_and_back,
+        defect: Some((RuleDefect::CopiedProducersRemembered, "K2")),
+    },
+];
+
+/// The committed records of a topic's first partition.
+#[derive(Default)]
+struct ReadLog {
+    values: BTreeMap<i64, Bytes>,
+    producers: BTreeSet<ProducerId>,
+}
+
+fn copy_through_faults(world: &mut World) -> Result<(), Violation> {
+    let mut sites = Sites::start(world)?;
+    sites.link(EAST, WEST, false)?;
+    let mut is_stopped = sites.write(EAST);
+    for victim in [Some(0), Some(3), None] {
+        sites.pass(6_000)?;
+        let victim = victim.map_or_else(|| sites.worker(), Ok)?;
+        sites.servers[victim].kill(true);
+        sites.pass(1_000)?;
+        sites.start_all()?;
+        is_stopped.store(true, Ordering::SeqCst);
+        is_stopped = sites.write(EAST);
+    }
+    sites.world.shared.network.cut(&sites.addresses(EAST), &sites.addresses(WEST));
+    sites.pass(5_000)?;
+    sites.world.shared.network.heal();
+    for _ in 0..3 {
+        sites.pass(8_000)?;
+        sites.replace_frozen_worker()?;
+    }
+    is_stopped.store(true, Ordering::SeqCst);
+    sites.promote(WEST)?;
+    sites.compare()
+}
+
+fn fail_over_and_back(world: &mut World) -> Result<(), Violation> {
+    let mut sites = Sites::start(world)?;
+    let is_stopped = sites.write(EAST);
+    sites.link(EAST, WEST, false)?;
+    sites.pass(12_000)?;
+    sites.world.shared.network.cut(&sites.addresses(EAST), &sites.addresses(WEST));
+    sites.pass(3_000)?;
+    is_stopped.store(true, Ordering::SeqCst);
+    let failover =
+        |service| async move { links(&service).fail_over(&caller(&service), LINK, &[]).await };
+    sites.call(WEST[0], failover)?.map_err(|error| error.to_string())?;
+    let before = sites.read(EAST, TOPIC)?;
+    *lock(&defects::COPIED_PRODUCERS) = sites.read(WEST, TOPIC)?.producers;
+    for broker in WEST {
+        let value = Bytes::from(format!("new at {broker}"));
+        let record = NewRecord { value: Some(value.clone()), ..NewRecord::default() };
+        let send = |service: Service| async move {
+            let options = RecordProducerOptions::default();
+            let mut producer = RecordProducer::start(&service, caller(&service), options).await?;
+            producer.send(TOPIC, vec![record]).await?.remove(0)
+        };
+        let offset = sites.call(broker, send)?.map_err(|error| error.to_string())?.offset;
+        if sites.read(WEST, TOPIC)?.values.get(&offset.0) != Some(&value) {
+            return Err(format!("K2: {value:?} is acknowledged, and not at offset {offset}"));
+        }
+    }
+    sites.world.shared.network.heal();
+    let saved = sites.link(WEST, EAST, true)?.ok_or("K3: the reversal has saved nothing")?;
+    sites.promote(EAST)?;
+    let mut after = sites.read(EAST, TOPIC)?.values;
+    after.extend(sites.read(EAST, &saved)?.values);
+    match before.values.iter().find(|(offset, value)| after.get(offset) != Some(value)) {
+        Some(lost) => Err(format!("K3: {lost:?} is lost")),
+        None => sites.compare(),
+    }
+}
+
+impl Sites<'_> {
+    /// Creates the link. Returns the topic of the records that a reversal has saved.
+    fn link(
+        &mut self,
+        source: [usize; 2],
+        target: [usize; 2],
+        reverse: bool,
+    ) -> Result<Option<String>, Violation> {
+        let source =
+            self.addresses(source).iter().map(|address| format!("{address}:9092")).collect();
+        let settings =
+            LinkSettings { source, topics: vec![TOPIC.to_owned()], ..LinkSettings::default() };
+        let definition =
+            LinkDefinition { name: LINK.to_owned(), settings, client: BTreeMap::new() };
+        let options = CreateLinkOptions { replace: false, reverse };
+        let create = |service| async move {
+            links(&service).create(&caller(&service), &definition, options).await
+        };
+        let created = self.call(target[0], create)?.map_err(|error| error.to_string())?;
+        Ok(created.plan.topics.into_iter().find_map(|topic| topic.saved_in))
+    }
+
+    /// Starts a plain and a transactional producer at each broker. They end when the flag is set.
+    fn write(&self, site: [usize; 2]) -> Arc<AtomicBool> {
+        let is_stopped = Arc::<AtomicBool>::default();
+        for broker in site {
+            for id in [None, Some(format!("writer-{broker}-{}", self.world.now_ms))] {
+                let service = self.service(broker);
+                let is_stopped = Arc::clone(&is_stopped);
+                self.servers[broker].spawn(async move {
+                    while Box::pin(produce(&service, id.as_deref(), &is_stopped)).await.is_err() {
+                        delay(Duration::from_millis(200)).await;
+                    }
+                });
+            }
+        }
+        is_stopped
+    }
+
+    /// The broker that runs the link.
+    fn worker(&mut self) -> Result<usize, Violation> {
+        let find = |sites: &Self| {
+            let state = sites.servers[WEST[0] - 1].state()?.state();
+            let job = state.leases().iter().map(|(job, _)| job).find(|job| job.is_stored())?;
+            let holder = state.lease(job)?.holder.broker;
+            WEST.into_iter().find(|broker| sites.servers[*broker].node_id() == holder)
+        };
+        self.until("no broker runs the link", |sites| find(sites).is_some())?;
+        Ok(find(self).expect("it was just found"))
+    }
+
+    /// Gives the link to the other broker while its worker is frozen, for less than a session.
+    fn replace_frozen_worker(&mut self) -> Result<(), Violation> {
+        let worker = self.worker()?;
+        self.servers[worker].frozen_until_ms = self.world.now_ms + 3_000;
+        let other = WEST[usize::from(worker == WEST[0])];
+        for is_paused in [true, false] {
+            let pause = |service| async move {
+                links(&service).set_paused(&caller(&service), LINK, is_paused).await
+            };
+            drop(self.call(other, pause)?);
+        }
+        self.pass(3_000)
+    }
+
+    fn promote(&mut self, site: [usize; 2]) -> Result<(), Violation> {
+        let mut reason = String::new();
+        for _ in 0..60 {
+            let promote = |service| async move {
+                links(&service).promote(&caller(&service), LINK, &[]).await
+            };
+            match self.call(site[0], promote)?.map(|report| report.waiting_for) {
+                Ok(None) => return Ok(()),
+                Ok(Some(waiting_for)) => reason = waiting_for,
+                Err(error) => reason = error.message,
+            }
+            self.pass(2_000)?;
+        }
+        Err(format!("K1: the link is not promoted: {reason}"))
+    }
+
+    fn read(&mut self, site: [usize; 2], topic: &str) -> Result<ReadLog, Violation> {
+        let name = topic.to_owned();
+        self.call(site[0], |service| read(service, name))?
+            .map_err(|error| format!("K1: cannot read {topic}: {error}"))
+    }
+
+    fn compare(&mut self) -> Result<(), Violation> {
+        let east = self.read(EAST, TOPIC)?.values;
+        let west = self.read(WEST, TOPIC)?.values;
+        match east == west {
+            true if east.len() >= 20 => Ok(()),
+            true => Err(format!("only {} records were written", east.len())),
+            false => Err(format!(
+                "K1: {} records in the east differ from {} in the west",
+                east.len(),
+                west.len()
+            )),
+        }
+    }
+}
+
+fn caller(service: &Service) -> Caller {
+    service.local_caller(Principal::anonymous(), (Ipv4Addr::LOCALHOST, 1).into(), "sim")
+}
+
+fn links(service: &Service) -> Links {
+    Links::new(service.clone(), LinkSecret::default())
+}
+
+/// Writes until the flag is set. Transactions have one to four batches, and a third of them abort.
+async fn produce(
+    service: &Service,
+    id: Option<&str>,
+    is_stopped: &AtomicBool,
+) -> Result<(), ServiceError> {
+    let options =
+        RecordProducerOptions { transactional_id: id.map(Into::into), ..Default::default() };
+    let mut producer = RecordProducer::start(service, caller(service), options).await?;
+    let random = service.random();
+    while !is_stopped.load(Ordering::SeqCst) {
+        for _ in 0..=random.below(4) {
+            let record =
+                NewRecord { value: Some(random.u64().to_string().into()), ..NewRecord::default() };
+            producer.send(TOPIC, vec![record]).await?.remove(0)?;
+        }
+        match id {
+            Some(_) if random.chance(0.33) => producer.abort_transaction().await?,
+            Some(_) => producer.commit_transaction().await?,
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+async fn read(service: Service, topic: String) -> anyhow::Result<ReadLog> {
+    // Transactions in flight end.
+    delay(Duration::from_secs(3)).await;
+    let mirrors = service.mirrors(&caller(&service), AclOperation::Describe)?;
+    let found = mirrors.topics().await?.into_iter().find(|one| one.name.as_str() == topic);
+    let topic = found.ok_or_else(|| anyhow::anyhow!("it does not exist"))?;
+    let partition = PartitionId { topic: topic.id, index: PartitionIndex(0) };
+    let bounds = mirrors.positions(&[topic]).await?[&partition].bounds;
+    anyhow::ensure!(
+        bounds.last_stable == bounds.high_watermark,
+        "a transaction is open: {bounds:?}"
+    );
+    let mut log = ReadLog::default();
+    let mut offset = bounds.log_start;
+    while offset < bounds.last_stable {
+        let fetched =
+            mirrors.read(partition, offset, 1_000, IsolationLevel::ReadCommitted).await?.records;
+        let mut aborted = AbortedProducers::new(
+            fetched.aborted.iter().map(|(id, first)| (id.0, first.0)).collect(),
+        );
+        for batch in batch::walk(&fetched.pieces.concat()) {
+            let (header, bytes) = batch?;
+            log.producers.insert(ProducerId(header.producer_id));
+            let plain = PlainBatch::new(bytes, &mut Scratch::default())?;
+            let is_aborted = aborted.is_aborted(&header);
+            for record in plain.records().flatten().filter(|_| !is_aborted) {
+                log.values.insert(record.offset, plain.share(record.value.unwrap_or_default()));
+            }
+            offset.0 = end_of(&header);
+        }
+        delay(Duration::from_millis(1)).await;
+    }
+    Ok(log)
+}
