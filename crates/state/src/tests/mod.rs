@@ -18,6 +18,7 @@ mod jobs;
 mod last_delivery;
 mod leader_epoch;
 mod merge_plan;
+mod mirrors;
 mod model;
 mod new_producers;
 mod offsets_topic;

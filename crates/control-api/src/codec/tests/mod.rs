@@ -8,6 +8,7 @@ mod inline;
 mod inspection;
 mod jobs;
 mod merges;
+mod mirrors;
 mod security;
 mod share;
 mod surveys;
@@ -129,6 +130,7 @@ fn queries() -> Vec<Query> {
     .chain(share::queries())
     .chain(jobs::queries())
     .chain(documents::queries())
+    .chain(mirrors::queries())
     .chain(inline::queries())
     .collect::<Vec<_>>()
 }
@@ -306,6 +308,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(transactions::results().into_iter().chain(merges::results()));
     results.extend(surveys::results().into_iter().chain(share::results()).chain(jobs::results()));
     results.extend(documents::results());
+    results.extend(mirrors::results());
     results.push(inline::result());
     results
 }
@@ -387,6 +390,7 @@ fn replies() -> Vec<AppliedCommand> {
         .chain(later)
         .chain(jobs::replies())
         .chain(documents::replies())
+        .chain(mirrors::replies())
         .map(applied)
         .collect()
 }

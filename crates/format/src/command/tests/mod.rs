@@ -4,6 +4,7 @@ mod catch_up;
 mod documents;
 mod encoding;
 mod from_broker;
+mod mirrors;
 mod share;
 mod stored_jobs;
 mod texts;
@@ -93,6 +94,7 @@ fn samples() -> Vec<Command> {
         timed(vec![CommandBody::ChangeSecurity(sample_owned_changes())]),
         stored_jobs::samples(),
         documents::samples(),
+        mirrors::samples(),
     ]
     .concat()
 }

@@ -254,6 +254,8 @@ impl Model {
             CommandBody::SkipSequences(_)
             | CommandBody::CountDowntime { .. }
             | CommandBody::ChangeDocuments(_)
+            | CommandBody::AppendCopies(_)
+            | CommandBody::ChangeMirror(_)
             | CommandBody::ChangeJob(_)
             | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
