@@ -32,6 +32,8 @@ pub struct FollowedPartition {
     /// The highest leader epoch in the source's batches.
     leader_epoch: Option<i32>,
     pub is_verified: bool,
+    /// The source's log start, while the deleted offsets before it are not skipped.
+    resumes_at: Option<Offset>,
     /// The source's log start and high watermark in the last response.
     seen: [Offset; 2],
     /// A high watermark that is not committed here, with the time at which it was seen.
@@ -81,6 +83,7 @@ impl FollowedPartition {
             last: LastBatch::Stored(position.last_timestamp),
             leader_epoch: None,
             is_verified: false,
+            resumes_at: None,
             seen: [offset; 2],
             awaited: None,
             shorter_since: None,
@@ -107,7 +110,7 @@ impl FollowedPartition {
     /// The offset of its next fetch.
     pub fn wanted(&self) -> Offset {
         let looks_back = !self.is_verified && !self.end.is_empty;
-        self.end.offset.plus(-i64::from(looks_back))
+        self.resumes_at.unwrap_or(self.end.offset.plus(-i64::from(looks_back)))
     }
 
     /// The offsets that are not committed here, and the time for which the oldest of them has been known.
@@ -137,7 +140,7 @@ impl FollowedPartition {
         }
         self.failing = None;
         let verdict = match is_outside {
-            true if part.log_start > self.wanted() => self.skip_to(id, part.log_start, buffer),
+            true if part.log_start > self.wanted() => Ok(self.note_log_start(part.log_start)),
             true => Ok(self.note_shorter_source()),
             false if part.high_watermark < self.end.offset => Ok(self.note_shorter_source()),
             false => self.copy(id, part, buffer),
@@ -162,21 +165,39 @@ impl FollowedPartition {
         )
     }
 
-    fn skip_to(
-        &mut self,
-        id: PartitionId,
-        log_start: Offset,
-        buffer: &mut CopyBuffer,
-    ) -> Result<PartVerdict, String> {
-        let before = self.end.offset;
-        buffer.skip_to(id, &mut self.end, log_start)?;
-        self.is_verified = true;
+    /// The source has deleted the wanted offset. Its log start can be inside a batch, so the gap waits for that batch.
+    fn note_log_start(&mut self, log_start: Offset) -> PartVerdict {
+        let before = self.resumes_at.unwrap_or(self.end.offset);
+        self.resumes_at = Some(log_start);
         self.shorter_since = None;
-        self.last = LastBatch::Stored(TimestampMs::NONE);
-        Ok(match Offset::ZERO < before && before < log_start {
+        match Offset::ZERO < before && before < log_start {
             true => PartVerdict::Missed([before, log_start]),
             false => PartVerdict::Continue,
-        })
+        }
+    }
+
+    /// Skips the deleted offsets, up to the first batch of a response from the log start.
+    fn skip_deleted(
+        &mut self,
+        id: PartitionId,
+        part: &SourcePart,
+        buffer: &mut CopyBuffer,
+    ) -> Result<(), String> {
+        let Some(start) = self.resumes_at else { return Ok(()) };
+        let first = part.batches().next().transpose()?;
+        match first.map(|(header, _)| Offset(header.base_offset)) {
+            // Other partitions have filled the response.
+            None if start < part.high_watermark => return Ok(()),
+            None => buffer.skip_to(id, &mut self.end, start)?,
+            // The first batch of a mirror brings the log start.
+            Some(_) if self.end.is_empty => {}
+            Some(base) => buffer.skip_to(id, &mut self.end, base.min(start))?,
+        }
+        self.resumes_at = None;
+        self.is_verified = true;
+        self.leader_epoch = None;
+        self.last = LastBatch::Stored(TimestampMs::NONE);
+        Ok(())
     }
 
     fn copy(
@@ -187,6 +208,7 @@ impl FollowedPartition {
     ) -> Result<PartVerdict, String> {
         self.shorter_since = None;
         self.seen = [part.log_start, part.high_watermark];
+        self.skip_deleted(id, part, buffer)?;
         self.is_verified |= self.end.is_empty;
         for (place, batch) in part.batches().enumerate() {
             let (header, bytes) = batch?;
