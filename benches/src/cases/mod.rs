@@ -12,6 +12,7 @@ pub mod groups;
 pub mod http;
 pub mod latency;
 pub mod life;
+pub mod link;
 pub mod markers;
 pub mod memory;
 pub mod merged;

@@ -5,6 +5,7 @@
 
 pub mod embedded;
 pub mod http;
+pub mod link;
 pub mod zones;
 
 use serde::{Deserialize, Serialize};
