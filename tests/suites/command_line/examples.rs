@@ -76,13 +76,17 @@ const SECURED_SERVER: &str = "OTTLA__KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT \
 const LINK_SOURCE: &str = "ottla server --data-dir source --kafka-listen 10.0.0.2:9092 \
     --rpc-listen 127.0.0.1:19093 --admin-listen 127.0.0.1:19094";
 
-/// Gives that cluster the topic `orders`, and lets it take `invoices` over from the local one.
-const LINKED_TOPICS: &str = "echo security.protocol=PLAINTEXT > client.properties &&
-    ottla topic create invoices && seq 3 | ottla topic produce invoices &&
+/// Gives that cluster the topic `orders`.
+const SOURCE_ORDERS: &str = "echo security.protocol=PLAINTEXT > client.properties &&
     export OTTLA_ADMIN=127.0.0.1:19094 &&
-    ottla link create west --source 127.0.0.1:9092 && ottla link status west --wait &&
-    ottla link failover west --yes &&
     ottla topic create orders && seq 12 | ottla topic produce orders";
+
+/// Lets it take the topic `invoices` over from the local one.
+const TAKEN_INVOICES: &str =
+    "ottla topic create invoices && seq 3 | ottla topic produce invoices &&
+    export OTTLA_ADMIN=127.0.0.1:19094 &&
+    ottla link create west --source 127.0.0.1:9092 --topic invoices &&
+    ottla link status west --wait && ottla link failover west --yes";
 
 /// The words by which an example needs more than a fresh server.
 const NEEDS: [&str; 7] = ["orders", "billing", "ottla.toml", "s3://", "10.0.0.", " 11", "$"];
@@ -238,9 +242,15 @@ async fn the_examples_of_links_work_beside_a_source() -> Result<()> {
         machine.serve("local", "ottla server"),
         machine.serve("source", LINK_SOURCE)
     )?;
-    machine.run(LINKED_TOPICS).await?;
-    for example in of(&examples, Stage::Linked) {
-        example.run(&machine).await?;
+    machine.run(SOURCE_ORDERS).await?;
+    let examples: Vec<&Example> = of(&examples, Stage::Linked).collect();
+    for page in examples.chunk_by(|one, next| one.page == next.page) {
+        if page[0].page == "link reverse" {
+            machine.run(TAKEN_INVOICES).await?;
+        }
+        for example in page {
+            example.run(&machine).await?;
+        }
     }
     ensure!(items(&machine, "ottla link list -o json").await?[0]["mirrored_topics"] == 1);
     drop((servers, machine));
