@@ -23,6 +23,9 @@ use crate::source::{SourceCluster, check_source_code};
 /// Kafka's number of a filter that matches every value.
 const ANY: i8 = 1;
 
+/// Each ACL has the value `true`: a list of values without bytes cannot be decoded.
+type AclTable = BTreeMap<AclBinding, bool>;
+
 /// One round. Returns a line for each ACL that cannot be copied.
 pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkResult<Vec<String>> {
     let security = target.service.security();
@@ -31,16 +34,16 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
             "this cluster does not authorize clients: set security.authorization",
         ));
     }
-    let ledger = CopyLedger::<AclBinding, ()>::open(target, "acl").await?;
+    let ledger = CopyLedger::<AclBinding, bool>::open(target, "acl").await?;
     let (wanted, mut problems) = read(source).await?;
     let tables = security.store.current().await.map_err(ServiceError::from)?;
-    let here = tables.acls().map(|acl| (acl.clone(), ())).collect();
+    let here = tables.acls().map(|acl| (acl.clone(), true)).collect();
     let changes = EntryChanges::plan(&wanted, &here, &ledger.copied);
     ledger.prepare(&changes).await?;
 
     let is_denial = |acl: &AclBinding| acl.permission == AclPermission::Deny;
     let (new_denials, new_grants): (Vec<_>, Vec<_>) =
-        changes.puts.into_iter().map(|(acl, ())| acl).partition(is_denial);
+        changes.puts.into_iter().map(|(acl, _)| acl).partition(is_denial);
     let (old_denials, old_grants): (Vec<_>, Vec<_>) =
         changes.removals.into_iter().partition(is_denial);
     let mut refusals = create(target, &new_denials).await?;
@@ -56,7 +59,7 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
 }
 
 /// The ACLs of the source, and a line for each that Ottla does not know.
-async fn read(source: &mut SourceCluster) -> LinkResult<(BTreeMap<AclBinding, ()>, Vec<String>)> {
+async fn read(source: &mut SourceCluster) -> LinkResult<(AclTable, Vec<String>)> {
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
@@ -73,7 +76,7 @@ async fn read(source: &mut SourceCluster) -> LinkResult<(BTreeMap<AclBinding, ()
     for resource in &response.resources {
         for entry in &resource.acls {
             match binding(resource, entry) {
-                Some(acl) => drop(acls.insert(acl, ())),
+                Some(acl) => drop(acls.insert(acl, true)),
                 None => problems.push(format!(
                     "ACL of {:.255} on {:.255}: Ottla does not know its kind",
                     printable(&entry.principal),

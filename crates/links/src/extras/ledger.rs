@@ -83,7 +83,8 @@ impl<K: Ord + Clone, V: PartialEq + Clone> EntryChanges<K, V> {
                 Some(_) => changes.conflicts.push(key.clone()),
                 None => changes.removals.extend(copy.map(|_| key.clone())),
             }
-            if values != noted {
+            // Each change of a copy also writes its note, which fails the commit of an older round.
+            if values != noted || (!values.is_empty() && source.get(key) != present) {
                 changes.notes.push((key.clone(), values));
             }
         }
@@ -110,7 +111,7 @@ impl<'a, K: WireValue + Ord, V: WireValue> CopyLedger<'a, K, V> {
 
     /// Stores the notes of a round. The caller makes the changes afterwards.
     pub async fn prepare(mut self, changes: &EntryChanges<K, V>) -> LinkResult<()> {
-        if changes.notes.is_empty() && changes.puts.is_empty() && changes.removals.is_empty() {
+        if changes.notes.is_empty() {
             return Ok(());
         }
         self.target.check_active().await?;
@@ -146,7 +147,7 @@ fn prefix_of(link: &str) -> String {
     format!("link\0{link}\0")
 }
 
-/// Commits at least once, so that the reads of the transaction are checked.
+/// Only the first commit checks the reads of the transaction.
 async fn commit(
     transaction: &mut DocumentTransaction<'_>,
     writes: Vec<LedgerWrite>,
@@ -191,6 +192,7 @@ mod tests {
             ([], [], [()]) => "conflict",
             _ => panic!("{changes:?}"),
         };
+        assert!(!changes.notes.is_empty() || ["none", "conflict"].contains(&action));
         (action, changes.notes.pop().map_or(noted.to_vec(), |((), values)| values))
     }
 

@@ -339,14 +339,15 @@ mod tests {
             for bit in 0..log.len() * 8 {
                 let mut damaged = log.clone();
                 damaged[bit / 8] ^= 1 << (bit % 8);
-                // The checksum does not cover the offset.
+                // The checksum does not cover the offset. With the magic byte 2, that of a batch applies.
+                let found = batches(&damaged).unwrap_or_default();
+                let is_taken =
+                    found.iter().any(|(_, bytes)| ottla_wire::batch::check(bytes).is_ok());
+                assert!(bit < 64 || !is_taken, "{bit}");
+                let resealed = convert(&sealed(1, &damaged[MAGIC_AT..])).unwrap();
                 assert!(
-                    bit < 64 || !batches(&damaged).is_ok_and(|found| !found.is_empty()),
-                    "{bit}"
+                    resealed.ok().is_none_or(|one| ottla_wire::batch::check(&one.batch).is_ok())
                 );
-                for (_, batch) in batches(&sealed(1, &damaged[MAGIC_AT..])).unwrap_or_default() {
-                    ottla_wire::batch::check(&batch).unwrap();
-                }
             }
         }
     }
