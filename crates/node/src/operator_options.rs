@@ -62,23 +62,7 @@ impl OperatorOptions {
             receivers: otlp.into_iter().chain(statsd.map(PushReceiver::Statsd)).collect(),
             push_interval: section.push_interval,
             settings: config.to_shareable_toml(),
-            secrets: secrets_of(config),
+            secrets: config.secrets().into_iter().flatten().cloned().collect(),
         })
     }
-}
-
-/// The value of every setting that is a secret.
-fn secrets_of(config: &Config) -> Vec<Secret> {
-    let Config { object_store, security, monitoring, console, .. } = config;
-    let all = [
-        &object_store.access_key_id,
-        &object_store.secret_access_key,
-        &security.bootstrap_password,
-        &security.token_secret,
-        &security.link_secret,
-        &monitoring.otlp_headers,
-        &console.oidc_client_secret,
-    ];
-    assert_eq!(all.len(), ottla_config::settings().filter(|setting| setting.secret).count());
-    all.into_iter().flatten().cloned().collect()
 }

@@ -353,13 +353,14 @@ config! {
 
 impl Config {
     /// The value of every setting that is a secret.
-    pub fn secrets(&self) -> [&Option<Secret>; 6] {
+    pub fn secrets(&self) -> [&Option<Secret>; 7] {
         let Self { object_store, security, monitoring, console, .. } = self;
         let all = [
             &object_store.access_key_id,
             &object_store.secret_access_key,
             &security.bootstrap_password,
             &security.token_secret,
+            &security.link_secret,
             &monitoring.otlp_headers,
             &console.oidc_client_secret,
         ];
