@@ -82,7 +82,7 @@ impl MirrorService {
         let context = &self.service.context;
         let late = |_| ServiceError::fixed(Kind::TimedOut, "no controller has answered in time");
         context.reader.reach_leader().await.map_err(late)?;
-        Ok(context.view.topics())
+        Ok(self.service.resolver(&self.caller).stored_topics())
     }
 
     /// The ends of all partitions of these topics, without those of deleted ones.

@@ -176,6 +176,11 @@ impl<'a> Resolver<'a> {
         topics
     }
 
+    /// All stored topics under their stored names, for a caller whose right on the cluster is checked.
+    pub(super) fn stored_topics(self) -> Vec<Arc<TopicInfo>> {
+        self.topics.all()
+    }
+
     /// The offsets topic with its present configs and replicas.
     fn offsets_topic(self) -> Arc<TopicInfo> {
         self.topics.by_id(offsets_topic::OFFSETS_TOPIC_ID).unwrap_or_else(offsets_topic::topic)

@@ -1,5 +1,4 @@
-//! The state machine implemented a second time, as naively as possible: plain maps, full histories,
-//! scans.
+//! The state machine implemented a second time, as naively as possible: plain maps, full histories, scans.
 
 mod brokers;
 mod groups;
