@@ -50,7 +50,7 @@ struct CopyTarget {
 
 /// The state of a copy at one time.
 #[derive(Clone, Copy)]
-struct CopyProgress {
+struct CopiedSoFar {
     time: Instant,
     records: u64,
     node_cpu_seconds: f64,
@@ -156,8 +156,8 @@ impl CopyTarget {
         Ok(())
     }
 
-    fn progress(&mut self, records: u64) -> Result<CopyProgress> {
-        Ok(CopyProgress {
+    fn progress(&mut self, records: u64) -> Result<CopiedSoFar> {
+        Ok(CopiedSoFar {
             time: Instant::now(),
             records,
             node_cpu_seconds: self.node.process()?.cpu_seconds()?,
@@ -171,7 +171,7 @@ impl CopyTarget {
         topic: &str,
         partitions: i32,
         records: u64,
-    ) -> Result<CopyProgress> {
+    ) -> Result<CopiedSoFar> {
         let wait = Wait::new("the copy of a backlog", COPY_TIME_MAX);
         loop {
             match copied_records(&self.node.bootstrap(), topic, partitions).await {
