@@ -1,4 +1,5 @@
-//! The steps of `docs/migrating.md`, read from the page, from an Apache Kafka whose settings are not the defaults.
+//! The steps of `docs/migrating.md` with MirrorMaker 2, read from the page. The settings of its Apache Kafka are not the
+//! defaults.
 
 use std::fs;
 use std::path::Path;
@@ -38,7 +39,7 @@ const KAFKA: &str = "\
 type Copied = (Option<Vec<u8>>, Option<Vec<u8>>, Option<i64>);
 
 /// The blocks of a language in the page, with these addresses.
-fn blocks(language: &str, kafka: &str, ottla: &str) -> Result<Vec<String>> {
+pub fn blocks(language: &str, kafka: &str, ottla: &str) -> Result<Vec<String>> {
     let page = fs::read_to_string(root().join("docs/migrating.md"))?;
     let page = page.replace("kafka-1:9092", kafka).replace("ottla-1:9092", ottla);
     let opening = format!("```{language}\n");
@@ -47,7 +48,7 @@ fn blocks(language: &str, kafka: &str, ottla: &str) -> Result<Vec<String>> {
 }
 
 /// Runs a script with the binary under test as `ottla`, and returns its output.
-async fn shell(directory: &Path, script: &str) -> Result<String> {
+pub async fn shell(directory: &Path, script: &str) -> Result<String> {
     let ottla = binary()?.canonicalize()?;
     let script = format!("ottla() {{ '{}' \"$@\"; }}\n{script}", ottla.display());
     let mut bash = Command::new("bash");
@@ -206,7 +207,7 @@ async fn after_the_steps_of_the_page_applications_find_what_they_had_in_kafka() 
     fill(kafka).await?;
 
     let steps = blocks("sh", kafka, ottla)?;
-    let [user, copy, mirror, compare, finish] = &steps[..] else {
+    let [.., user, copy, mirror, compare, finish] = &steps[..] else {
         bail!("the page has other steps: {steps:?}");
     };
     fs::write(here.join("alice.password"), "of-alice")?;

@@ -4,7 +4,7 @@
 mod chain;
 mod connect;
 mod debezium;
-mod migration;
+pub mod migration;
 mod mirror_maker;
 mod offsets_topic;
 mod postgres;

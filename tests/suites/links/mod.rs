@@ -1,5 +1,13 @@
 //! Links between real clusters: a move from Apache Kafka, a failover and the way back, and the commands.
 
+mod commands;
+mod divergence;
+mod extras;
+mod epochs;
+mod moving;
+mod regions;
+mod traffic;
+
 use anyhow::{Context, Result};
 use ottla_tests::Scratch;
 use ottla_tests::ottla::Ottla;

@@ -1,0 +1,96 @@
+//! A source that loses its records never changes their copies.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use ottla_tests::ottla::Ottla;
+use ottla_tests::wait::SOON;
+use ottla_tests::{Scratch, process, topic};
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::traffic::{self, numbered};
+use super::{link, two_clusters, until_copied, until_status};
+
+const LINK: &str = "standby";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recreated_topic_stops_and_a_deleted_one_stays() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-recreated")?;
+    let (source, mirror) = two_clusters(&scratch).await?;
+    let east = &source.bootstrap();
+    let west = &mirror.bootstrap();
+    let producer = traffic::producer(east, &[])?;
+    let first = numbered("first", 0..10);
+    for name in ["deleted", "kept", "recreated"] {
+        topic::create(east, name, 1).await?;
+        traffic::send(&producer, name, 0, &first)?;
+    }
+    link(&mirror, &format!("create {LINK} --source {east}")).await?;
+    until_copied(&mirror, LINK).await?;
+
+    topic::delete(east, "deleted").await?;
+    topic::delete(east, "recreated").await?;
+    topic::create(east, "recreated", 1).await?;
+    traffic::write(east, "recreated", 0, &numbered("second", 0..30))?;
+    traffic::send(&producer, "kept", 0, &numbered("first", 10..20))?;
+    let reason = until_stopped(&mirror, "recreated").await?;
+    ensure!(reason.contains("created it again"), "{reason}");
+    until_status(&mirror, LINK, |status| status["problems"].to_string().contains("topic deleted"))
+        .await?;
+    until_copied(&mirror, LINK).await?;
+    assert_eq!(traffic::values(west, "deleted")?, first);
+    assert_eq!(traffic::values(west, "recreated")?, first);
+    assert_eq!(traffic::values(west, "kept")?, numbered("first", 0..20));
+    drop((source, mirror));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_source_that_went_back_and_has_grown_again_stops_its_topic() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-rewound")?;
+    let (mut source, mirror) = two_clusters(&scratch).await?;
+    let east = &source.bootstrap();
+    let copied = numbered("first", 0..20);
+    topic::create(east, "orders", 1).await?;
+    traffic::write(east, "orders", 0, &copied[..10])?;
+    source.stop().await?;
+    let snapshot = scratch.path().join("snapshot");
+    let mut copy = Command::new("cp");
+    copy.arg("-a").arg(source.data()).arg(&snapshot);
+    process::run(copy, SOON).await?;
+    source.start().await?;
+    traffic::write(east, "orders", 0, &copied[10..])?;
+    link(&mirror, &format!("create {LINK} --source {east}")).await?;
+    until_copied(&mirror, LINK).await?;
+
+    // The link never sees the shorter log, and the new batch ends where the copied one does.
+    mirror.ask(&format!("link pause {LINK}")).await?;
+    source.kill().await?;
+    fs::remove_dir_all(source.data())?;
+    fs::rename(snapshot, source.data())?;
+    source.start().await?;
+    traffic::write(east, "orders", 0, &numbered("other", 10..20))?;
+    traffic::write(east, "orders", 0, &numbered("other", 20..30))?;
+    mirror.ask(&format!("link resume {LINK}")).await?;
+    let reason = until_stopped(&mirror, "orders").await?;
+    ensure!(reason.contains("truncated"), "{reason}");
+    assert_eq!(traffic::values(&mirror.bootstrap(), "orders")?, copied);
+    drop((source, mirror));
+    scratch.done();
+    Ok(())
+}
+
+/// Waits until the link stops a topic, and returns the reason.
+async fn until_stopped(node: &Ottla, name: &str) -> Result<String> {
+    let reason = |status: &Value| {
+        let mut topics = status["topics"].as_array()?.iter();
+        let stopped = topics.find(|topic| topic["name"] == name && topic["state"] == "stopped")?;
+        stopped["reason"].as_str().map(str::to_owned)
+    };
+    let status = until_status(node, LINK, |status| reason(status).is_some()).await?;
+    reason(&status).context("no reason")
+}
