@@ -35,3 +35,6 @@ pub const LINK_POLL_PAUSE: Duration = Duration::from_secs(1);
 
 /// The differences that the verification of a link describes. It counts all.
 pub const LINK_DIFFERENCES_MAX: usize = 100;
+
+/// The lag at which a link counts as keeping up with running producers.
+pub const LINK_RECENT_LAG_MAX: Duration = Duration::from_secs(5);

@@ -19,7 +19,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::limits::{LINK_ANSWER_WITHIN, LINK_DIFFERENCES_MAX, LINK_POLL_PAUSE};
+use crate::limits::{
+    LINK_ANSWER_WITHIN, LINK_DIFFERENCES_MAX, LINK_POLL_PAUSE, LINK_RECENT_LAG_MAX,
+};
 use crate::progress::{self, StepUnit};
 
 pub use ottla_links::{LinkDefinition, LinkSettings, reports};
@@ -99,7 +101,7 @@ impl LinkClient {
         let began = Instant::now();
         loop {
             let status = self.status(name).await?;
-            let backlog = match backlog(&status) {
+            let backlog = match backlog(&status, began.elapsed()) {
                 Ok(Some(backlog)) => backlog,
                 ended => return Ok((status, ended.map(drop))),
             };
@@ -175,7 +177,9 @@ fn path_of(name: &str) -> String {
 }
 
 /// The work that a link has left, for people. It fails if no wait would end it.
-fn backlog(status: &LinkStatus) -> Result<Option<String>, Failure> {
+///
+/// A link stays a moment behind running producers, so recent records that were written during the wait are no backlog.
+fn backlog(status: &LinkStatus, waited: Duration) -> Result<Option<String>, Failure> {
     let LinkSummary { name, state, lag_records, lag_seconds, error, .. } = &status.link;
     let topics = |state| status.topics.iter().filter(move |topic| topic.state == state);
     let unhealthy =
@@ -185,6 +189,8 @@ fn backlog(status: &LinkStatus) -> Result<Option<String>, Failure> {
         return unhealthy(format!("topic {} has stopped: {reason}", topic.name));
     }
     let pending = topics(LinkedTopicState::Pending).count();
+    let recent = waited.min(LINK_RECENT_LAG_MAX).as_secs_f64();
+    let keeps_up = *lag_seconds > 0.0 && *lag_seconds < recent;
     Ok(match state {
         LinkPhase::Switched => None,
         LinkPhase::Paused => {
@@ -192,7 +198,7 @@ fn backlog(status: &LinkStatus) -> Result<Option<String>, Failure> {
         }
         _ if !status.is_current => error.clone().or(Some("the source has not answered".to_owned())),
         _ if pending > 0 => Some(format!("{} to create", counted(pending, "topic"))),
-        _ if *lag_records == 0 => None,
+        _ if *lag_records == 0 || keeps_up => None,
         _ => Some(format!("{} and {lag_seconds:.1} s behind", counted(lag_records, "record"))),
     })
 }

@@ -2,8 +2,8 @@
 
 mod commands;
 mod divergence;
-mod extras;
 mod epochs;
+mod extras;
 mod moving;
 mod regions;
 mod traffic;

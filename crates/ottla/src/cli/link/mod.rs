@@ -95,8 +95,8 @@ pub enum LinkCommand {
     List(LinkTarget),
     /// Show a link's topics, and its lag in records and seconds.
     Status {
-        /// Wait up to DURATION (without a limit if omitted) until all topics exist and the lag is 0. Exit 10 if the
-        /// link is paused or a topic has stopped, and 6 on timeout.
+        /// Wait up to DURATION (without a limit if omitted) until all topics exist and the lag is 0, or below five
+        /// seconds while producers write. Exit 10 if the link is paused or a topic has stopped, and 6 on timeout.
         #[arg(long, value_name = DURATION, value_parser = duration)]
         wait: Option<Option<Duration>>,
         #[command(flatten)]
