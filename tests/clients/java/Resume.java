@@ -14,6 +14,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
  * the offset, and the epoch or -1. See tests/suites/links/moving.rs.
  */
 public final class Resume {
+    private Resume() {}
+
     public static void main(String[] arguments) {
         Map<String, Object> settings = Map.of(
                 "bootstrap.servers", arguments[0],
