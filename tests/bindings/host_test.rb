@@ -25,7 +25,7 @@ class HostTest < Minitest::Test
 
   def test_an_interrupt_behind_a_fetch_skips_no_record
     @broker.producer { |producer| producer.produce("events", "first") }
-    interrupt = TracePoint.new(:return) { |at| raise Interrupt if at.method_id == :records && at.return_value.any? }
+    interrupt = TracePoint.new(:return) { |at| raise Interrupt if at.method_id == :records && at.return_value&.any? }
     [@broker.reader("events"), @broker.consumer("readers", "events")].each do |handle|
       assert_raises(Interrupt) { interrupt.enable { handle.poll } }
       assert_equal ["first"], handle.poll(timeout: 60).map(&:value)
