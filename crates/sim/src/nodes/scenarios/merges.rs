@@ -153,24 +153,9 @@ impl World {
     /// M1: without faults, no extent is merged twice.
     fn merge_in_parallel(&mut self) -> Result<(), Violation> {
         PLANNER.get_or_init(|| Planner::Narrow);
+        let pause = pause_config(JobId::MERGE).expect("the merge has a pause");
         for victim in [|_: &Self| None, Self::merger, Self::leader] {
             self.begin()?;
-            self.until_assisted()?;
-            let victim = victim(self).inspect(|at| self.servers[*at].kill(true));
-            self.begin()?;
-            self.until_merged(None)?;
-            if let (None, wasted @ 1..) = (victim, WASTED.load(Ordering::SeqCst)) {
-                return Err(format!("M1: {wasted} outputs have replaced nothing"));
-            }
-            self.servers.iter().for_each(|server| server.store.set_rates(FaultRates::default()));
-        }
-        self.end()
-    }
-
-    /// Releases backlogs until a second compactor shares one. The holder can finish one before another compactor asks.
-    fn until_assisted(&mut self) -> Result<(), Violation> {
-        let pause = pause_config(JobId::MERGE).expect("the merge has a pause");
-        for _ in 0..3 {
             self.set_config(pause, true);
             for objects in [50, 100, 150] {
                 self.until_found("a backlog", |world| {
@@ -183,17 +168,19 @@ impl World {
                 server.store.set_rates(FaultRates { latency, ..FaultRates::default() })
             });
             let before = ASSISTED.load(Ordering::SeqCst);
-            let is_assisted = || ASSISTED.load(Ordering::SeqCst) > before;
             self.set_config(pause, false);
-            self.within(RETURN_MS_MAX, "the backlog is not merged", |world| {
-                is_assisted() || world.unmerged().is_some_and(|left| left.len() < 100)
+            self.within(RETURN_MS_MAX, "no compactor assists", |_| {
+                ASSISTED.load(Ordering::SeqCst) > before
             })?;
-            if is_assisted() {
-                return Ok(());
+            let victim = victim(self).inspect(|at| self.servers[*at].kill(true));
+            self.begin()?;
+            self.until_merged(None)?;
+            if let (None, wasted @ 1..) = (victim, WASTED.load(Ordering::SeqCst)) {
+                return Err(format!("M1: {wasted} outputs have replaced nothing"));
             }
             self.servers.iter().for_each(|server| server.store.set_rates(FaultRates::default()));
         }
-        Err("L3: no compactor assists with three backlogs".to_owned())
+        self.end()
     }
 
     fn compact_through_crashes(&mut self) -> Result<(), Violation> {
