@@ -148,7 +148,8 @@ impl LoneNode {
 
     /// After some seconds: the whole hours that the cluster is behind its machine, and the log start.
     async fn settled(&self) -> (i64, i64) {
-        self.pass().await;
+        // After a restart, the verdict needs a new claim, which waits for the lease of the last one.
+        pass(&[&self.own, &self.of_store], 10).await;
         let state = self.controller.state();
         let behind_ms = self.own.now().0 - state.append_time().0;
         ((behind_ms + HOUR / 2).div_euclid(HOUR), state.bounds(PARTITION).unwrap().log_start.0)
