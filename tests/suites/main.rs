@@ -3,6 +3,7 @@
 //! A filter selects a suite: `cargo test -p ottla-tests --test suites kill::`. Every asynchronous test
 //! begins with [`ottla_tests::isolate`].
 
+mod appends;
 mod archive;
 mod clients;
 mod cluster;
@@ -16,6 +17,7 @@ mod disk;
 mod ecosystem;
 mod edge;
 mod faults;
+mod guarantees;
 mod half_broken;
 mod harness;
 mod health;
@@ -30,6 +32,11 @@ mod namespace_limits;
 mod namespaces;
 mod objects;
 mod operate;
+mod outbox;
+mod owned_documents;
+mod pipeline_tools;
+mod pipeline_workers;
+mod pipelines;
 mod policies;
 mod protocol;
 mod recovery;
@@ -40,6 +47,7 @@ mod restart;
 mod routing;
 mod security;
 mod share;
+mod steps;
 mod store_access;
 mod stores;
 mod tables;

@@ -1,0 +1,1 @@
+//! Ordered appends: a named source stores its position with its records.

@@ -1,0 +1,1 @@
+//! The relay of a PostgreSQL outbox table.

@@ -1,0 +1,1 @@
+//! Pipelines: stages of work on each record of a topic.

@@ -1,0 +1,1 @@
+//! Durable steps for stream engines.

@@ -1,0 +1,1 @@
+//! Ordered appends, in the library and over HTTP.

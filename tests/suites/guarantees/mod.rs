@@ -1,0 +1,1 @@
+//! The cells and the example of the page on guarantees.

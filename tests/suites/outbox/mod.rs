@@ -1,0 +1,1 @@
+//! The relay of an outbox table, on a real PostgreSQL.

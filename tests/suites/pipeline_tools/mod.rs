@@ -1,0 +1,1 @@
+//! Pipelines in `apply`, the command line and the API.

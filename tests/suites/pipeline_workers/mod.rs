@@ -1,0 +1,1 @@
+//! The workers of pipelines, in several languages and through faults.
