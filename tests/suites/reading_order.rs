@@ -65,6 +65,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "archive",
             "claim",
             "cut",
+            "owned",
             "hold",
             "checkpoint",
             "snapshot",

@@ -96,7 +96,7 @@ impl Proposer {
                 commit.objects.iter().any(|object| !object.batches.is_empty())
             }
             CommandBody::CommitInline(flush) => !flush.batches.is_empty(),
-            CommandBody::EndTransaction(_) => true,
+            CommandBody::EndTransaction(_) | CommandBody::ChangeOwned(_) => true,
             _ => envelope.is_some(),
         };
         let deadline = is_for_client.then(|| Instant::now() + COMMAND_HELD_MAX);

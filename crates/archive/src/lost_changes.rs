@@ -16,6 +16,8 @@ pub enum LostChange {
     ObjectRecords,
     /// Transactions, with their records and offsets.
     Transactions,
+    /// The documents and holds of transactional ids.
+    OwnedDocuments,
     /// Committed offsets of groups. A reset is a commit, too.
     GroupOffsets,
     /// Deliveries and acknowledgements of share groups.
@@ -65,6 +67,7 @@ impl LostChange {
             | Kind::CommitPendingOffsets
             | Kind::EndTransaction
             | Kind::AbortTransactions => &[Self::Transactions],
+            Kind::ChangeOwned => &[Self::Transactions, Self::OwnedDocuments],
             Kind::CommitOffsets => &[Self::GroupOffsets],
             Kind::ChangeDeliveries => &[Self::ShareAcknowledgements, Self::ShareOffsets],
             Kind::ExpireLocks => &[Self::ShareAcknowledgements],
@@ -130,6 +133,7 @@ impl LostChange {
             Self::InlineRecords
             | Self::ObjectRecords
             | Self::Transactions
+            | Self::OwnedDocuments
             | Self::GroupOffsets
             | Self::ShareAcknowledgements
             | Self::CreatedTopics
@@ -162,6 +166,10 @@ impl LostChange {
             Self::Transactions => {
                 ("transactions", "they are lost with their records and offsets, even if committed")
             }
+            Self::OwnedDocuments => (
+                "positions",
+                "sources, steps and pipelines go back with their transactions; their writers repeat the rest",
+            ),
             Self::GroupOffsets => {
                 ("group offsets", "commits and resets are undone; groups resume at earlier ones")
             }

@@ -39,7 +39,7 @@
 //! | 12 | clusters with transactions |
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
-//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, and have namespaces and aliases |
+//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, have namespaces and aliases, and let transactional ids own documents |
 //!
 //! # Additions
 //!

@@ -32,6 +32,7 @@ pub mod limits;
 pub mod marker;
 pub mod node_identity;
 pub mod object;
+pub mod owned;
 pub mod raft_entry;
 pub mod raft_log;
 pub mod snapshot;

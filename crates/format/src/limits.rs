@@ -141,3 +141,34 @@ pub const CUT_BYTES_MAX: usize = 14 << 20;
 
 /// The bytes of one document with the offsets of a cut: a page of a query.
 pub const CUT_PART_BYTES: usize = 1 << 20;
+
+/// The longest key of a document that a transactional id owns, without the id.
+pub const OWNED_KEY_BYTES_MAX: usize = 256;
+
+/// The longest name of an id's use.
+pub const OWNED_KIND_BYTES_MAX: usize = 64;
+
+/// The largest value of such a document: a page of a query.
+pub const OWNED_VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// The keys, values and held offsets of one change. A command has room for them.
+pub const OWNED_CHANGE_BYTES_MAX: usize = 4 << 20;
+
+/// The writes of one change: about as many as an id can have documents.
+pub const OWNED_WRITES_MAX: usize = 32_768;
+
+/// The topics that one id holds. Each change rewrites their list.
+pub const OWNED_HOLDS_MAX: usize = 256;
+
+/// No id adds a hold to a topic that has so many. The leader reads all of them for each partition that it compacts.
+pub const OWNED_HOLDS_PER_TOPIC_MAX: usize = 1_000;
+
+/// The memory of one id's documents and holds. One command removes all of them.
+pub const OWNED_BYTES_PER_ID_MAX: usize = 8 << 20;
+
+/// The memory of the documents and holds of all ids, so that schemas keep their room. A namespace holds at most as
+/// much of it as it leaves free.
+pub const OWNED_BYTES_MAX: usize = 128 << 20;
+
+/// An id counts in [`OWNED_BYTES_MAX`] in steps of this size. So a position can gain a byte when the table is full.
+pub const OWNED_BYTES_STEP: usize = 1_024;

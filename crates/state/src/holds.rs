@@ -3,7 +3,7 @@
 //! | Holder | Keeps | Bound |
 //! | --- | --- | --- |
 //! | a group in `ottla.retention.hold.groups` | unconsumed records, from retention | `ottla.retention.hold.max.ms` |
-//! | a [`RecordHold`] without an end, such as a table's | records from its offsets on, also from key compaction | the same |
+//! | a [`RecordHold`] without an end, such as a table's or a transactional id's | records from its offsets on, also from key compaction | the same |
 //! | a [`RecordHold`] with an end | the same | that time |
 //!
 //! The groups are those of the topic's namespace.

@@ -94,6 +94,7 @@ impl ProofGate {
             | CommandBody::CommitMerge(_)
             | CommandBody::CommitMove(_)
             | CommandBody::CommitOutput(_)
+            | CommandBody::ChangeOwned(_)
             | CommandBody::EndTransaction(EndTransaction { commits: true, .. }) => {
                 self.clone().commit(proposer, command)
             }
@@ -195,6 +196,9 @@ impl ProofGate {
                 self.lag.check_objects()?;
             }
             CommandBody::EndTransaction(_) => self.lag.check_transaction_commit()?,
+            CommandBody::ChangeOwned(command) if command.producer.is_some() => {
+                self.lag.check_transaction_commit()?;
+            }
             _ => {}
         }
         Ok(())

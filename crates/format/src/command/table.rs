@@ -28,15 +28,15 @@ use super::declare::{command_struct, commands};
 use super::field::CommandField;
 use super::{
     AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
-    AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline,
-    CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition,
-    CopiedPartition, CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal,
-    DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal, EndSession, EndTransaction,
-    ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange, JobRefusal,
-    JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange, MirrorRefusal,
-    ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
-    SecurityChange, SecurityRefusal, ShareResult, SkippedSequences, StepTime, TextTooLong,
-    TransactionRef, TransactionRefusal, TrimRefusal,
+    AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeOwned, ChangeTopicConfigs,
+    CommitInline, CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets,
+    CompactedPartition, CopiedPartition, CreatePartitions, CreatePartitionsRefusal, CreateTopic,
+    CreateTopicRefusal, DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal, EndSession,
+    EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange,
+    JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange, MirrorRefusal,
+    ObjectOutcome, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup, RegisterBroker,
+    RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult, SkippedSequences,
+    StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -312,6 +312,9 @@ commands! {
 
     /// Copies offsets of groups or the leader epoch, or begins or ends the mirroring of a topic.
     59 ChangeMirror(change: MirrorChange) as change_mirror -> MirrorChanged, levels [15];
+
+    /// Changes the documents and holds of a transactional id, and may commit its transaction: all of it, or nothing.
+    60 ChangeOwned(command: ChangeOwned) as change_owned -> OwnedChanged, levels [15];
 }
 
 wire_replies! {
@@ -382,6 +385,8 @@ wire_replies! {
     31 CopiesAppended(is_whole: Result<bool, Fenced>);
     /// The change is in force.
     32 MirrorChanged(changed: Result<(), MirrorRefusal>);
+    /// The transactional id has the change.
+    33 OwnedChanged(changed: Result<OwnedReceipt, OwnedRefusal>);
 }
 
 /// The replies that rows name.

@@ -19,6 +19,7 @@
 //! | `growth` | the start of groups in the new partitions of a topic that grows with its load |
 //! | `namespaces` | change and delete namespaces; the rules for the entries of namespaces and for aliases |
 //! | `transactions` | initialize and expire transactional ids; add to, end and abort transactions |
+//! | `owned` | change the documents of a transactional id, with or without a commit |
 //! | `events` | none: the events of `__ottla_events`, after any command |
 //! | `share` | acquire, acknowledge and release records of share groups; plan dead letters |
 
@@ -33,6 +34,7 @@ mod jobs;
 mod mirrors;
 mod namespaces;
 mod objects;
+mod owned;
 pub(super) mod partitions;
 mod producers;
 mod security;

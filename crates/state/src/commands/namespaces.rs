@@ -118,6 +118,7 @@ impl State {
     fn remove_some_contents(&mut self, prefix: &str, changes: &mut ViewChanges) -> bool {
         assert!(!prefix.is_empty(), "the namespace `default` is never emptied");
         self.remove_some_transactions(prefix, changes)
+            || self.remove_some_owners(prefix)
             || self.remove_some_groups(prefix, changes)
             || self.remove_some_topics(prefix, changes)
             || self.remove_some_entries(prefix, changes)

@@ -127,6 +127,50 @@ impl State {
         Ok(self.store_ended(producer.id, entry, i16::from(bumps_epoch)))
     }
 
+    /// The id of a producer that can commit. Its transaction may be empty.
+    pub(super) fn committable(
+        &self,
+        id: &TransactionalId,
+        producer: ProducerIdAndEpoch,
+    ) -> Result<Arc<Transaction>, Refusal> {
+        self.check_after_loss(producer)?;
+        let known = self.transactions.get(id).ok_or(Refusal::UnknownProducer)?;
+        known.check(producer).map(|()| Arc::clone(known))
+    }
+
+    /// Commits the transaction of such an id, and returns its next producer.
+    pub(super) fn commit_with_next_epoch(
+        &mut self,
+        known: &Transaction,
+        changes: &mut ViewChanges,
+    ) -> ProducerIdAndEpoch {
+        if known.open().is_some() {
+            self.close(known, true, 1, changes);
+        }
+        let entry = TransactionEntry {
+            previous: Some(known.current()),
+            state: TransactionState::CompleteCommit,
+            started: known.open().map_or(self.time(), |open| open.started),
+            ..known.entry.clone()
+        };
+        self.store_ended(known.producer, entry, 1)
+    }
+
+    /// That next producer again, unless it is fenced by now.
+    pub(super) fn producer_after(
+        &self,
+        id: &TransactionalId,
+        committed: ProducerIdAndEpoch,
+    ) -> ProducerResult {
+        self.check_after_loss(committed)?;
+        let known = self.transactions.get(id).ok_or(Refusal::UnknownProducer)?;
+        if known.entry.previous == Some(committed) {
+            Ok(known.current())
+        } else {
+            Err(Refusal::Fenced)
+        }
+    }
+
     /// Stores pending offsets and returns the partitions that do not exist.
     pub(super) fn commit_pending_offsets(
         &mut self,

@@ -128,13 +128,17 @@ impl<'a> CompactionSurvey<'a> {
         let topic = state.topics.get(id.topic)?;
         let holds = state.holds_of(topic, self.clocks);
         let firm_start = holds.firm_start(id);
-        let expired_until =
-            state.tombstones_expired_until(id, settings, self.clocks).min(tail).min(firm_start);
+        let hold_max_ms = number(&topic.info().configs, HOLD_MAX);
+        let first_held = holds.uncompacted_start(id).and_then(|start| {
+            let mut held = partition.extents().from_offset(start);
+            Some(held.find(|extent| !self.has_age(extent, hold_max_ms))?.base_offset.max(start))
+        });
+        let expired_until = state.tombstones_expired_until(id, settings, self.clocks);
+        let expired_until = expired_until.min(first_held.unwrap_or(tail)).min(tail).min(firm_start);
         let has_expired = expired_until > progress.expired_until.max(partition.log_start);
 
         let end = cleanable_end(partition, dirty_from).min(firm_start);
         let held_from = holds.uncompacted_start(id).unwrap_or(end);
-        let hold_max_ms = number(&topic.info().configs, HOLD_MAX);
         let dirty = || partition.extents().from_offset(dirty_from);
         let is_cleanable = |extent: &&ExtentEntry| {
             let is_young =

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 use ottla_format::command::DocumentRange;
+use ottla_format::owned::{OwnerHead, OwnerKeys};
 use ottla_format::state::{DocumentEntry, StateKey, StateKeyKind, StateRecord};
-use ottla_model::AppliedIndex;
+use ottla_model::{AppliedIndex, NamespaceName};
 
 use super::table::{
     Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
 };
 use crate::change_tracker::ChangeTracker;
-use crate::semantics::DOCUMENT_OVERHEAD_BYTES;
+use crate::semantics::{DOCUMENT_OVERHEAD_BYTES, OWNED_BYTES_STEP};
 
 /// The place of a write in the log. That of a document's first write is the key of its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,11 +35,31 @@ pub struct DocumentTable {
     numbers: OrdMap<Arc<str>, DocumentNumber>,
     entries: OrdMap<DocumentNumber, DocumentEntry>,
     memory_bytes: usize,
+    /// The weight of the transactional ids that own documents, by the prefix of their namespace, and in all.
+    owned_by_namespace: OrdMap<String, usize>,
+    owned_bytes: usize,
 }
 
 /// The share of a document in the bound of the table.
 pub(crate) fn memory_of(key: &str, value: &[u8]) -> usize {
     key.len() + value.len() + DOCUMENT_OVERHEAD_BYTES
+}
+
+/// The share of an id whose documents and holds have `bytes` in the bound of all ids. It includes the head.
+pub(crate) fn owner_weight(owner: OwnerKeys<'_>, bytes: usize) -> usize {
+    /// The head without its id. The held topics in it are small beside their holds.
+    const HEAD_BYTES: usize = DOCUMENT_OVERHEAD_BYTES + 100;
+    match bytes {
+        0 => 0,
+        _ => (bytes + HEAD_BYTES + owner.0.len()).next_multiple_of(OWNED_BYTES_STEP),
+    }
+}
+
+/// The prefix of the namespace and the weight of an id, if the document is its head.
+fn weighed_head(entry: &DocumentEntry) -> Option<(&str, usize)> {
+    let owner = OwnerKeys::of_head(&entry.key)?;
+    let bytes = OwnerHead::decode(&entry.value).ok()?.bytes;
+    Some((NamespaceName::prefix_in(owner.0), owner_weight(owner, bytes)))
 }
 
 impl DocumentTable {
@@ -66,6 +87,16 @@ impl DocumentTable {
         self.memory_bytes
     }
 
+    /// The used part of [`OWNED_BYTES_MAX`](crate::semantics::OWNED_BYTES_MAX).
+    pub fn owned_bytes(&self) -> usize {
+        self.owned_bytes
+    }
+
+    /// The part of it in the namespace of an id.
+    pub(crate) fn owned_bytes_beside(&self, owner: OwnerKeys<'_>) -> usize {
+        self.owned_by_namespace.get(NamespaceName::prefix_in(owner.0)).copied().unwrap_or(0)
+    }
+
     /// Replaces a document. `None` removes it.
     pub(crate) fn set(
         &mut self,
@@ -80,6 +111,13 @@ impl DocumentTable {
             tracker.removed(number.state_key(), &before);
             tracker.counts.text_bytes -= before.text_bytes() as u64;
             self.memory_bytes -= memory_of(&before.key, &before.value);
+            if let Some((prefix, weight)) = weighed_head(&before) {
+                self.owned_bytes -= weight;
+                let left = self.owned_by_namespace.remove(prefix).unwrap_or(0) - weight;
+                if left > 0 {
+                    self.owned_by_namespace.insert(prefix.to_owned(), left);
+                }
+            }
         }
         let Some(value) = value else { return };
         let number = known.unwrap_or(write);
@@ -96,6 +134,10 @@ impl DocumentTable {
         entry: DocumentEntry,
     ) -> Result<(), Contradiction> {
         self.memory_bytes += memory_of(&entry.key, &entry.value);
+        if let Some((prefix, weight)) = weighed_head(&entry) {
+            self.owned_bytes += weight;
+            *self.owned_by_namespace.entry(prefix.to_owned()).or_default() += weight;
+        }
         let has_namesake = self.numbers.insert(Arc::clone(&entry.key), number).is_some();
         if has_namesake || self.entries.insert(number, entry).is_some() {
             return Err("two documents have one key or one number");

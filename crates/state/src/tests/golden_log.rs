@@ -131,6 +131,7 @@ fn the_golden_log_reaches_the_recorded_digests() {
     write("log_v15_skips_and_downtime.bin", super::new_producers::skipping_log);
     write("log_v15_envelopes_and_loss.bin", enveloped_log);
     write("log_v15_documents.bin", super::documents::documents_log);
+    write("log_v15_owned.bin", super::transactions::owned_log);
     write("log_v15_mirrors.bin", super::mirrors::mirrors_log);
     write("log_v15_jobs.bin", super::jobs::stored_jobs_log);
     write("log_v15_namespaces_and_events.bin", super::events::tenant_log);

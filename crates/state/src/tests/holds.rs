@@ -1,7 +1,7 @@
 //! The documents that hold records from retention and key compaction.
 
-use ottla_control_api::MergeMode;
 use ottla_control_api::topic_configs::{HOLD_MAX, TABLE_MODE};
+use ottla_control_api::{MergeAssignment, MergeMode};
 use ottla_format::command::*;
 use ottla_format::hold::RecordHold;
 use ottla_model::*;
@@ -51,11 +51,16 @@ fn trimmed_until(leader: &Leader) -> i64 {
     trim.map_or(0, |trim| trim.log_start.0)
 }
 
-/// The offset at which a key compaction on demand would end.
-fn compacted_until(leader: &mut Leader) -> i64 {
+/// The plan of a key compaction on demand.
+fn compaction(leader: &mut Leader) -> Option<MergeAssignment> {
     let mode = MergeMode::Compact(vec![TOPIC]);
     let mut turns = (0..3).map(|_| leader.ask(JobId::MERGE, mode.clone(), 0));
-    let assigned = turns.find(|assigned| !assigned.compactions.is_empty());
+    turns.find(|assigned| !assigned.compactions.is_empty())
+}
+
+/// The offset at which it would end.
+fn compacted_until(leader: &mut Leader) -> i64 {
+    let assigned = compaction(leader);
     let last = assigned.and_then(|assigned| Some(assigned.plan.extents.last()?.last_offset));
     last.map_or(0, |last| last.0 + 1)
 }
@@ -116,5 +121,18 @@ fn key_compaction_ends_at_a_hold_until_that_ends() {
         set(&mut leader, "holder", hold.clone());
         pass(&mut leader, hours);
         assert_eq!(compacted_until(&mut leader), expected, "{hold:?} after {hours} hours");
+    }
+}
+
+#[test]
+fn expired_tombstones_stay_under_a_hold_within_the_bound_of_the_topic() {
+    for (hold, hours, expected) in [(None, 30, 39), (bounded(10), 30, 10), (bounded(10), 50, 39)] {
+        let mut leader = written(&[COMPACTION, (HOLD_MAX, "172800000")]);
+        let first = compaction(&mut leader).unwrap();
+        leader.commit(&first);
+        set(&mut leader, "holder", hold.clone());
+        pass(&mut leader, hours);
+        let planned = compaction(&mut leader).unwrap().compactions[&partition(5, 0)].expired_until;
+        assert_eq!(planned, Offset(expected), "{hold:?} after {hours} hours");
     }
 }

@@ -1,7 +1,10 @@
 //! Samples of the messages about documents.
 
-use ottla_format::command::{DocumentRange, DocumentRefusal};
+use ottla_format::command::{
+    DocumentRange, DocumentRefusal, OwnedReceipt, OwnedRefusal, OwnedVersion, TransactionRefusal,
+};
 use ottla_format::state::DocumentEntry;
+use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch};
 
 use super::*;
 use crate::{BoundedTable, CrowdedTable, DocumentPage, DocumentRead};
@@ -21,5 +24,17 @@ pub(super) fn results() -> Vec<QueryResult> {
 
 pub(super) fn replies() -> Vec<CommandReply> {
     let results = [Ok(()), Err(DocumentRefusal::Conflict), Err(DocumentRefusal::Full)];
-    results.map(CommandReply::DocumentsChanged).into()
+    let version = OwnedVersion { revision: AppliedIndex(300), nonce: u64::MAX, losses: 1 };
+    let producer = Some(ProducerIdAndEpoch { id: ProducerId(9), epoch: ProducerEpoch(2) });
+    let owned = [
+        Ok(OwnedReceipt { version, producer }),
+        Err(OwnedRefusal::Conflict),
+        Err(OwnedRefusal::Transaction(TransactionRefusal::Fenced)),
+        Err(OwnedRefusal::OwnerFull),
+        Err(OwnedRefusal::TableFull),
+        Err(OwnedRefusal::HoldsFull),
+        Err(OwnedRefusal::ClosedNamespace),
+    ];
+    let changed = results.map(CommandReply::DocumentsChanged);
+    changed.into_iter().chain(owned.map(CommandReply::OwnedChanged)).collect()
 }

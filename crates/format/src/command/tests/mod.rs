@@ -5,6 +5,7 @@ mod documents;
 mod encoding;
 mod from_broker;
 mod mirrors;
+mod owned;
 mod share;
 mod stored_jobs;
 mod texts;
@@ -96,6 +97,7 @@ fn samples() -> Vec<Command> {
         documents::samples(),
         mirrors::samples(),
         transactions::alias_samples(),
+        owned::samples(),
     ]
     .concat()
 }

@@ -247,9 +247,8 @@ impl Model {
             | CommandBody::CommitPendingOffsets(_)
             | CommandBody::EndTransaction(_)
             | CommandBody::AbortTransactions(_)
-            | CommandBody::ExpireTransactionalIds { .. } => {
-                unreachable!("transactions have a model of their own")
-            }
+            | CommandBody::ExpireTransactionalIds { .. }
+            | CommandBody::ChangeOwned(_) => unreachable!("transactions have models of their own"),
             CommandBody::SkipSequences(_)
             | CommandBody::CountDowntime { .. }
             | CommandBody::ChangeDocuments(_)

@@ -2,9 +2,12 @@
 
 mod bounds;
 mod losses;
+mod owned;
+mod owned_model;
 mod random;
 mod rules;
 
+pub(super) use owned_model::owned_log;
 pub(super) use random::random_log;
 
 use ottla_format::command::TransactionRefusal as Refusal;
