@@ -61,6 +61,7 @@ pub mod stop;
 pub use caller::Stake;
 pub use configs::broker::reference_page as broker_configs_page;
 pub use options::{BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions};
+pub use ottla_format::owned;
 pub use routing::placement::balanced::is_virtual;
 pub use running::{BrokerParts, RegisteredService, RunningService, ServiceStartError};
 pub use security::BrokerSecurity;

@@ -412,3 +412,19 @@ pub const KEY_SAMPLE_WAIT: Duration = Duration::from_secs(3);
 
 /// A broker continues the deletion of a namespace after half to all of this time. Most end within seconds.
 pub const NAMESPACE_DELETION_RESUMED_AFTER: Duration = Duration::from_secs(20);
+
+/// The attempts to read or delete all documents of a transactional id while its writer changes them.
+pub const OWNED_ATTEMPTS_MAX: usize = 8;
+
+/// The transactional ids in one page of those that own documents.
+pub const OWNERS_PER_PAGE_MAX: usize = 1_000;
+
+/// Such a page ends once its names have so many bytes.
+pub const OWNER_PAGE_BYTES: usize = 1 << 20;
+
+/// The page includes a document only of ids with at most so many bytes, which bounds it.
+pub const LISTED_OWNER_BYTES_MAX: usize = 4_096;
+
+/// The jobs of one kind that transactional ids have. A namespace holds at most as many as it leaves free, and the other
+/// half of the stored jobs stays for links and tables.
+pub const OWNED_JOBS_MAX: usize = ottla_format::limits::STORED_JOBS_MAX / 2;

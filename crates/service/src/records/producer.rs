@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_format::command::TransactionRefusal;
+use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedOutcome};
 use ottla_model::{
     BatchProducer, ClientName, Offset, PartitionId, PartitionIndex, ProducerEpoch,
     ProducerIdAndEpoch, Sequence,
@@ -23,8 +24,8 @@ use super::{GroupConsumer, NewRecord, Partitioner};
 use crate::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::service::{
-    Caller, ClientChannel, ClientTopic, CommitTransaction, FollowedRefusals, PartitionsOf,
-    ProduceParams, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
+    Caller, ClientChannel, ClientTopic, CommitTransaction, FollowedRefusals, OwnedAttempt,
+    PartitionsOf, ProduceParams, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
     TransactionalProducer,
 };
 
@@ -182,6 +183,45 @@ impl RecordProducer {
     pub async fn commit_transaction(&mut self) -> Result<(), ServiceError> {
         self.check_transaction()?;
         self.end_transaction(true).await
+    }
+
+    /// Commits them together with a change of the documents of the transactional id. The transaction may be empty.
+    ///
+    /// # Errors
+    /// After `PolicyViolation`, nothing has changed and the transaction stays open. After any other error the outcome may be
+    /// unknown: start a new producer, and then read the documents.
+    pub async fn commit_with(
+        &mut self,
+        change: &OwnedChange,
+    ) -> Result<OwnedOutcome, ServiceError> {
+        let id = self.transactional_id()?.clone();
+        self.check_transaction()?;
+        let nonce = self.service.random().u64();
+        let attempt = OwnedAttempt { id: id.as_str(), nonce, producer: Some(self.producer) };
+        let was_in_transaction = std::mem::replace(&mut self.is_in_transaction, true);
+        // Until the outcome is known: a late commit must not include further records.
+        self.is_spoiled = true;
+        let deadline = Instant::now() + RETRY_TIME;
+        let committed = loop {
+            match self.service.attempt_owned(&self.caller, attempt, change).await {
+                Err(error) if is_transient(error.kind) && Instant::now() < deadline => {
+                    ottla_env::delay(RETRY_PAUSE).await;
+                }
+                result => break result.map(|receipt| receipt.and_then(OwnedCommit::of)),
+            }
+        };
+        let refusal = match committed {
+            Ok(Some(OwnedCommit { version, producer })) => {
+                self.continue_as(producer);
+                return Ok(OwnedOutcome::Applied(version));
+            }
+            Ok(None) => Ok(OwnedOutcome::Conflict),
+            Err(error) if error.kind == Kind::PolicyViolation => Err(error),
+            Err(error) => return Err(error),
+        };
+        self.is_in_transaction = was_in_transaction;
+        self.is_spoiled = false;
+        refusal
     }
 
     /// Discards them. A consumer whose offsets were sent has to [rewind](GroupConsumer::rewind).

@@ -92,7 +92,8 @@ impl<'a> DocumentTransaction<'a> {
                 after: so_far.last().map(|entry| Arc::clone(&entry.key)),
             };
             let reads: Vec<_> = ranges.iter().zip(&found).skip(next).map(read).collect();
-            let page = self.call(|| self.control.ask(queries::documents(reads.clone()))).await?;
+            let ask = || self.control.ask(queries::documents(reads.clone()));
+            let page = repeat_call(self.random, ask).await?;
             read_at.get_or_insert(page.applied);
             self.losses = page.losses;
             let complete = page.found.len().saturating_sub(usize::from(page.is_cut));
@@ -139,28 +140,28 @@ impl<'a> DocumentTransaction<'a> {
                 applied => applied.map(Ok),
             }
         };
-        let applied = self.call(propose).await.flatten().map_err(DocumentCommitError::Failed)?;
+        let applied = repeat_call(self.random, propose)
+            .await
+            .flatten()
+            .map_err(DocumentCommitError::Failed)?;
         applied.reply.map(|()| applied.index).map_err(DocumentCommitError::Refused)
     }
+}
 
-    /// Repeats a call while the control plane has no leader.
-    async fn call<T, F: Future<Output = Result<T, CallError>>>(
-        &self,
-        call: impl FnMut() -> F,
-    ) -> Result<T, ServiceError> {
-        let deadline = Instant::now() + DOCUMENT_CALL_TIME_MAX;
-        let repeated = retry(self.random, Some(deadline), call);
-        match timeout_at(deadline, repeated).await {
-            Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(error)) if error.kind() == CallErrorKind::Unsupported => {
-                let text =
-                    "this needs a higher feature level: run `ottla cluster upgrade finalize`";
-                Err(ServiceError::fixed(Kind::Unsupported, text))
-            }
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => {
-                Err(ServiceError::fixed(Kind::TimedOut, "no controller has answered in time"))
-            }
+/// Repeats a call while the control plane has no leader.
+pub(super) async fn repeat_call<T, F: Future<Output = Result<T, CallError>>>(
+    random: &Random,
+    call: impl FnMut() -> F,
+) -> Result<T, ServiceError> {
+    let deadline = Instant::now() + DOCUMENT_CALL_TIME_MAX;
+    let repeated = retry(random, Some(deadline), call);
+    match timeout_at(deadline, repeated).await {
+        Ok(Ok(reply)) => Ok(reply),
+        Ok(Err(error)) if error.kind() == CallErrorKind::Unsupported => {
+            let text = "this needs a higher feature level: run `ottla cluster upgrade finalize`";
+            Err(ServiceError::fixed(Kind::Unsupported, text))
         }
+        Ok(Err(error)) => Err(error.into()),
+        Err(_) => Err(ServiceError::fixed(Kind::TimedOut, "no controller has answered in time")),
     }
 }

@@ -88,7 +88,7 @@ impl Service {
     }
 }
 
-fn refusal(refusal: JobRefusal) -> ServiceError {
+pub(super) fn refusal(refusal: JobRefusal) -> ServiceError {
     match refusal {
         JobRefusal::Unknown => {
             ServiceError::fixed(Kind::ResourceNotFound, "the job does not exist")

@@ -39,10 +39,11 @@
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
-//! | `jobs` | creates, pauses, deletes and describes stored jobs |
+//! | `jobs`, `owned_jobs` | creates, pauses, deletes and describes stored jobs; those of transactional ids |
 //! | `mirrors` | the operations of links on mirrored topics |
 //! | `cuts` | creates, describes and deletes cuts |
 //! | `documents` | transactions on the values that other crates keep in the state |
+//! | `owned` | the documents and holds of transactional ids, which change with a commit |
 //! | `tables` | lists, describes and drops the Iceberg tables of topics |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `surroundings` | settings, metrics, routes and the stop, for front ends |
@@ -79,6 +80,8 @@ mod namespaces;
 mod offsets;
 mod overview;
 mod own_records;
+mod owned;
+mod owned_jobs;
 mod owners;
 mod produce;
 mod quotas;
@@ -125,6 +128,8 @@ pub use ottla_model::ClientName;
 pub use ottla_storage::fair_semaphore::FairSemaphore;
 pub use ottla_storage::read::{FetchedRecords, IsolationLevel};
 pub use overview::{GroupOverview, MemberOverview};
+pub use owned::OwnedAttempt;
+pub use owned_jobs::OwnedJobChange;
 pub use produce::{
     AcknowledgedBatch, BatchRejection, PendingProduce, ProduceOutcome, ProduceParams,
     SchemaValidator, TopicBatches,

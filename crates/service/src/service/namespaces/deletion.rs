@@ -40,6 +40,7 @@ impl Service {
         // Another call may have ended this deletion, and the documents may be those of a new namespace.
         let tables = self.security.store.current().await?;
         if tables.namespace(&entry.name).is_some_and(|present| present.id == entry.id) {
+            self.delete_namespace_jobs(caller, &entry.name).await?;
             self.delete_namespace_documents(caller, &entry.name).await?;
         }
         self.change_one(caller, step_of(entry, NamespaceStep::Forget)).await?;

@@ -1,0 +1,219 @@
+//! The documents and holds that a transactional id owns: their changes, with or without a commit.
+//!
+//! Each change is one command, and the state machine has the rules. A change needs WRITE on the id, and READ on each
+//! topic that it holds. It names the version that it expects, so a writer that keeps its version never reads.
+//!
+//! After an error the change may still apply. A new producer of the id fences a commit that is in flight, and a read
+//! then tells the outcome.
+
+mod reads;
+
+use std::sync::atomic::Ordering;
+
+use ottla_control_api::{CallError, TypedCalls as _, commands};
+use ottla_format::command::{ChangeOwned, OwnedReceipt, OwnedRefusal, TransactionRefusal};
+use ottla_format::limits::{OWNED_BYTES_MAX, OWNED_BYTES_PER_ID_MAX, OWNED_HOLDS_PER_TOPIC_MAX};
+use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedHold, OwnedOutcome};
+use ottla_model::{ProducerIdAndEpoch, ResourceType, TransactionalId};
+
+use super::documents::repeat_call;
+use super::resolver::{AclOperation, TopicKey, is_internal, transactional_id};
+use super::{
+    Access, Caller, Service, ServiceError, ServiceErrorKind as Kind, TransactionalProducer,
+};
+use crate::limits::OWNED_ATTEMPTS_MAX;
+
+/// One change as its sender identifies it. A repetition has the same values.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnedAttempt<'a> {
+    /// The transactional id.
+    pub id: &'a str,
+    /// A random number.
+    pub nonce: u64,
+    /// The producer whose transaction commits with the change.
+    pub producer: Option<ProducerIdAndEpoch>,
+}
+
+impl Service {
+    /// Changes the documents of a transactional id, and leaves its transaction alone.
+    pub async fn change_owned(
+        &self,
+        caller: &Caller,
+        id: &str,
+        change: &OwnedChange,
+    ) -> Result<OwnedOutcome, ServiceError> {
+        let attempt = OwnedAttempt { id, nonce: self.random().u64(), producer: None };
+        let receipt = self.attempt_owned(caller, attempt, change).await?;
+        Ok(receipt.map_or(OwnedOutcome::Conflict, |receipt| OwnedOutcome::Applied(receipt.version)))
+    }
+
+    /// Commits a transaction, which may be empty, together with a change. `None`: the id does not have the expected
+    /// version, and the transaction stays open.
+    pub async fn commit_owned(
+        &self,
+        caller: &Caller,
+        TransactionalProducer { id, producer }: TransactionalProducer<'_>,
+        change: &OwnedChange,
+    ) -> Result<Option<OwnedCommit>, ServiceError> {
+        let attempt = OwnedAttempt { id, nonce: self.random().u64(), producer: Some(producer) };
+        Ok(self.attempt_owned(caller, attempt, change).await?.and_then(OwnedCommit::of))
+    }
+
+    /// Either of the two, for a sender that repeats it after a time-out.
+    pub async fn attempt_owned(
+        &self,
+        caller: &Caller,
+        OwnedAttempt { id, nonce, producer }: OwnedAttempt<'_>,
+        change: &OwnedChange,
+    ) -> Result<Option<OwnedReceipt>, ServiceError> {
+        let id = owner_id(self.access(caller), AclOperation::Write, id)?;
+        if let Some(excess) = change.excess() {
+            return Err(ServiceError::new(Kind::InvalidRequest, excess.to_string()));
+        }
+        let mut change = change.clone();
+        if let Some(holds) = &mut change.holds {
+            self.resolve_holds(caller, holds).await?;
+        }
+        self.propose_owned(caller, ChangeOwned { id, nonce, producer, clears: false, change }).await
+    }
+
+    /// Removes all documents and holds of a transactional id. Needs WRITE on it, or ALTER on the namespace.
+    pub async fn delete_owned(&self, caller: &Caller, id: &str) -> Result<(), ServiceError> {
+        let access = self.access(caller);
+        let stored = owner_id(or_administrator(access), AclOperation::Write, id)?;
+        let audit = access.audit("DeleteOwnedDocuments", ResourceType::TransactionalId, id);
+        let mut deleted = self.clear_owner(caller, &stored).await;
+        audit.finish(&deleted);
+        self.confirm_deletions(vec![&mut deleted], None).await;
+        deleted
+    }
+
+    /// Each command names the version that it removes, so a late copy leaves a later owner of the id alone.
+    async fn clear_owner(&self, caller: &Caller, id: &TransactionalId) -> Result<(), ServiceError> {
+        let mut version = self.owned_version(id).await?;
+        if !version.exists() {
+            return Err(ServiceError::fixed(Kind::ResourceNotFound, "it has nothing stored"));
+        }
+        for _ in 0..OWNED_ATTEMPTS_MAX {
+            let command = ChangeOwned {
+                id: id.clone(),
+                nonce: self.random().u64(),
+                producer: None,
+                clears: true,
+                change: OwnedChange::new("", version),
+            };
+            if self.propose_owned(caller, command).await?.is_some() {
+                return Ok(());
+            }
+            version = self.owned_version(id).await?;
+            if !version.exists() {
+                return Ok(());
+            }
+        }
+        Err(ServiceError::fixed(Kind::PolicyViolation, "it is in use: stop its writer first"))
+    }
+
+    /// Checks the right on each held topic, and replaces the id of an alias by that of its topic.
+    async fn resolve_holds(
+        &self,
+        caller: &Caller,
+        holds: &mut Vec<OwnedHold>,
+    ) -> Result<(), ServiceError> {
+        let resolver = self.resolver(caller);
+        let is_missing =
+            |hold: &OwnedHold| resolver.lacks(AclOperation::Read, TopicKey::Id(hold.topic));
+        resolver.catch_up(holds.iter().any(is_missing)).await;
+        let mut resolved: Vec<OwnedHold> = Vec::with_capacity(holds.len());
+        for OwnedHold { topic, offsets } in holds.drain(..) {
+            let topic = resolver.topic(AclOperation::Read, TopicKey::Id(topic)).map_err(
+                |kind| match kind {
+                    Kind::UnknownTopicId => ServiceError::fixed(kind, "a topic to hold is deleted"),
+                    _ => ServiceError::explained(kind),
+                },
+            )?;
+            if is_internal(&topic) {
+                let message = format!("the records of {} cannot be held", topic.name);
+                return Err(ServiceError::new(Kind::InvalidTopic, message));
+            }
+            match resolved.iter_mut().find(|earlier| earlier.topic == topic.id) {
+                Some(earlier) => earlier.widen(&offsets),
+                None => resolved.push(OwnedHold { topic: topic.id, offsets }),
+            }
+        }
+        *holds = resolved;
+        Ok(())
+    }
+
+    /// Proposes a command until it has an outcome. `None` is a conflict.
+    async fn propose_owned(
+        &self,
+        caller: &Caller,
+        command: ChangeOwned,
+    ) -> Result<Option<OwnedReceipt>, ServiceError> {
+        self.check_owned_level().await?;
+        let control = self.control_for(caller);
+        let propose = || async {
+            match control.apply(commands::change_owned(command.clone())).await {
+                // A repetition would be withdrawn too.
+                Err(CallError::Withdrawn) => Ok(Err(CallError::Withdrawn.into())),
+                applied => applied.map(Ok),
+            }
+        };
+        let applied = repeat_call(self.random(), propose).await.flatten()?;
+        // The id's next command of another kind would otherwise be stale once.
+        self.context.producers.seen.fetch_max(applied.index.0, Ordering::Relaxed);
+        applied.reply.map(Some).or_else(refused)
+    }
+}
+
+/// The stored form of a transactional id, after a check of a right on it.
+fn owner_id(
+    access: Access<'_>,
+    operation: AclOperation,
+    name: &str,
+) -> Result<TransactionalId, ServiceError> {
+    transactional_id(access, operation, name).map_err(|kind| match kind {
+        Kind::TransactionalIdDenied => {
+            ServiceError::new(kind, format!("this needs {operation} on the transactional id"))
+        }
+        _ => ServiceError::fixed(
+            kind,
+            "the name is empty, reserved or too long for a transactional id",
+        ),
+    })
+}
+
+/// A caller with ALTER on its namespace needs no right on an id to find, read and delete its documents.
+fn or_administrator(access: Access<'_>) -> Access<'_> {
+    match access.quiet().namespace(AclOperation::Alter) {
+        Ok(()) => access.granted(),
+        Err(_) => access,
+    }
+}
+
+/// A conflict is an outcome, and every other refusal an error.
+fn refused(refusal: OwnedRefusal) -> Result<Option<OwnedReceipt>, ServiceError> {
+    const REMEDY: &str = "delete unused sources, step endpoints or pipelines";
+    let full = |message: String| ServiceError::new(Kind::PolicyViolation, message);
+    Err(match refusal {
+        OwnedRefusal::Conflict => return Ok(None),
+        OwnedRefusal::Transaction(refusal) => {
+            ServiceError::new(Kind::Transaction(refusal), refusal.to_string())
+        }
+        OwnedRefusal::OwnerFull => full(format!(
+            "its documents would exceed {} MiB: remove or expire some",
+            OWNED_BYTES_PER_ID_MAX >> 20
+        )),
+        OwnedRefusal::TableFull => full(format!(
+            "the namespace has its share of the {} MiB for positions, or the cluster's documents are full: {REMEDY}",
+            OWNED_BYTES_MAX >> 20
+        )),
+        OwnedRefusal::HoldsFull => full(format!(
+            "a topic has {OWNED_HOLDS_PER_TOPIC_MAX} holds, which is the limit: {REMEDY}"
+        )),
+        OwnedRefusal::ClosedNamespace => ServiceError::fixed(
+            Kind::Transaction(TransactionRefusal::Fenced),
+            "the namespace does not exist, or is being deleted",
+        ),
+    })
+}

@@ -1,0 +1,123 @@
+//! The stored jobs that write under a transactional id, such as the engines of pipelines.
+//!
+//! Such a job has the stored name of its id. So it belongs to a namespace and ends with it, and the rights on the id
+//! are those on the job: DESCRIBE to see it, and WRITE to change it.
+
+use bytes::Bytes;
+use ottla_control_api::{JobStatus, JobSummary, TypedCalls as _, commands, queries};
+use ottla_format::command::{JobChange, JobDefinition};
+use ottla_model::{AclOperation, JobId, NamespaceName, ResourceType};
+
+use super::jobs::refusal;
+use super::resolver::transactional_id;
+use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use crate::limits::OWNED_JOBS_MAX;
+
+/// A change of the job of a transactional id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OwnedJobChange {
+    /// Creates it, with the caller as its owner.
+    Create,
+    /// Pauses it, or resumes it.
+    SetPaused(bool),
+    /// Deletes it, if it exists.
+    Delete,
+}
+
+impl Service {
+    /// The job of this kind that a transactional id has.
+    pub async fn owned_job(
+        &self,
+        caller: &Caller,
+        kind: &str,
+        id: &str,
+    ) -> Result<Option<JobStatus>, ServiceError> {
+        let stored = transactional_id(self.access(caller), AclOperation::Describe, id)?;
+        let jobs = self.stored_jobs().await?;
+        let Some(job) = find(&jobs, kind, stored.as_str()) else { return Ok(None) };
+        Ok(self.context.control.ask(queries::job(job)).await?)
+    }
+
+    /// Checks that the caller's namespace has room for one more job of this kind.
+    pub async fn check_owned_job_room(
+        &self,
+        caller: &Caller,
+        kind: &str,
+    ) -> Result<(), ServiceError> {
+        let namespace = caller.namespace();
+        let mut jobs = self.stored_jobs().await?;
+        jobs.retain(|job| *job.kind == *kind);
+        let own = jobs.iter().filter(|job| is_in(job, &namespace)).count();
+        if own < OWNED_JOBS_MAX.saturating_sub(jobs.len()) {
+            return Ok(());
+        }
+        let message = format!(
+            "the namespace has {own} jobs of the kind {kind}, which is its share of the cluster's \
+             {OWNED_JOBS_MAX}: delete one"
+        );
+        Err(ServiceError::new(Kind::PolicyViolation, message))
+    }
+
+    /// Changes the job of this kind that a transactional id has.
+    pub async fn change_owned_job(
+        &self,
+        caller: &Caller,
+        kind: &str,
+        id: &str,
+        change: OwnedJobChange,
+    ) -> Result<(), ServiceError> {
+        let access = self.access(caller);
+        let stored = transactional_id(access, AclOperation::Write, id)?;
+        let present = find(&self.stored_jobs().await?, kind, stored.as_str());
+        let (action, change) = match (change, present) {
+            (OwnedJobChange::Create, _) => {
+                let definition = JobDefinition {
+                    kind: kind.into(),
+                    name: stored.as_str().into(),
+                    spec: Bytes::new(),
+                    owner: Some(self.work_owner(caller)),
+                };
+                ("CreateJob", JobChange::Create(definition.into()))
+            }
+            (OwnedJobChange::SetPaused(true), Some(job)) => ("PauseJob", JobChange::Pause(job)),
+            (OwnedJobChange::SetPaused(false), Some(job)) => ("ResumeJob", JobChange::Resume(job)),
+            (OwnedJobChange::Delete, Some(job)) => ("DeleteJob", JobChange::Delete(job)),
+            (OwnedJobChange::Delete, None) => return Ok(()),
+            (OwnedJobChange::SetPaused(_), None) => {
+                return Err(ServiceError::fixed(Kind::ResourceNotFound, "the job does not exist"));
+            }
+        };
+        let audit = access.audit(action, ResourceType::TransactionalId, id).with("job", kind);
+        let applied = self.control_for(caller).apply(commands::change_job(change)).await;
+        let mut result =
+            applied.map_err(ServiceError::from).and_then(|applied| applied.reply.map_err(refusal));
+        audit.finish(&result);
+        self.confirm_deletions(vec![&mut result], None).await;
+        result.map(drop)
+    }
+
+    /// Deletes the jobs of a namespace. It can be repeated.
+    pub(super) async fn delete_namespace_jobs(
+        &self,
+        caller: &Caller,
+        namespace: &NamespaceName,
+    ) -> Result<(), ServiceError> {
+        assert!(!namespace.is_default(), "the default namespace is never deleted");
+        for job in self.stored_jobs().await? {
+            if is_in(&job, namespace) && *job.kind != *ottla_control_api::TABLE_JOB_KIND {
+                // A refusal says that it is deleted already.
+                let deletion = commands::change_job(JobChange::Delete(job.job));
+                let _applied = self.control_for(caller).apply(deletion).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn find(jobs: &[JobSummary], kind: &str, name: &str) -> Option<JobId> {
+    jobs.iter().find(|job| *job.kind == *kind && *job.name == *name).map(|job| job.job)
+}
+
+fn is_in(job: &JobSummary, namespace: &NamespaceName) -> bool {
+    NamespaceName::prefix_in(&job.name) == namespace.prefix()
+}
