@@ -122,3 +122,7 @@ const _: () = assert!(FRAME_STALL_PRESSED.as_secs() < FRAME_TIME_PRESSED.as_secs
 
 /// The parts of one response whose errors are noted for operators. A response may have a million.
 pub const REPORTED_PARTS_MAX: usize = 64;
+
+/// A longer change of a transactional id's documents counts as produced bytes. A position is shorter, so the commit of
+/// its records does not wait for that quota again.
+pub const FREE_OWNED_CALL_BYTES: usize = 4_096;

@@ -24,6 +24,7 @@ use ottla_service::cluster_settings::CONSUMER_GROUPS_FROM;
 use ottla_service::routing::libraries::JAVA_CLIENT;
 use ottla_service::{Caller, Service, ServiceError, Software};
 use ottla_wire::apis::APIS;
+use ottla_wire::owned::{OWNED_KEY, OWNED_SOFTWARE, OWNED_VERSION};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -128,7 +129,11 @@ fn supported_apis(
     {
         return ApiVersionsResponse::default().with_error_code(Kafka::InvalidRequest.code());
     }
-    let response = ApiVersionsResponse::default().with_api_keys(api_keys(level));
+    let mut response = ApiVersionsResponse::default().with_api_keys(api_keys(level));
+    if &*caller.software.name == OWNED_SOFTWARE {
+        let private = ApiVersion::default().with_api_key(OWNED_KEY);
+        response.api_keys.push(private.with_max_version(OWNED_VERSION));
+    }
     let reads_features = version >= 4 || (version == 3 && &*caller.software.name == JAVA_CLIENT);
     if !reads_features {
         return response;

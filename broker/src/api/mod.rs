@@ -65,6 +65,7 @@ pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
 mod offset_for_leader_epoch;
+mod owned_documents;
 mod produce;
 mod push_telemetry;
 mod renew_delegation_token;
@@ -190,8 +191,9 @@ pub(crate) fn start(
     request: RequestContext<'_>,
     refusal: Option<ServiceError>,
 ) -> HandlerFuture<'_> {
-    let key = request.request.api.key;
-    let handler = HANDLERS.iter().find(|handler| handler.key == key);
+    let api = request.request.api;
+    let handlers = if api.is_private() { &[owned_documents::HANDLER][..] } else { &HANDLERS[..] };
+    let handler = handlers.iter().find(|handler| handler.key == api.key);
     let handler = handler.expect("the assertion above: every API of the table has one");
     match refusal {
         None => (handler.start)(request),

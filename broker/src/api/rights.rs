@@ -203,5 +203,5 @@ pub fn reference_page() -> String {
             api.key as i16, api.name, row.notes
         );
     }
-    page
+    page + "\nThe [private API](../formats/owned-documents.md#the-private-api) of Ottla's library needs rights on a TRANSACTIONAL_ID.\n"
 }

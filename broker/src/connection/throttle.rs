@@ -10,6 +10,7 @@ use ottla_service::stop::StopPhase;
 use ottla_service::{Caller, ClientChannel, Service};
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
 use ottla_wire::limits::REQUEST_HEAD_BYTES;
+use ottla_wire::owned::OWNED_KEY;
 use tokio::time::timeout;
 
 use super::ConnectionEnd;
@@ -50,6 +51,9 @@ pub(super) async fn admit(
     let demand = match key {
         Some(ApiKey::Produce) => QuotaDemand::Produce(head.length),
         Some(ApiKey::Fetch | ApiKey::ShareFetch) => QuotaDemand::Fetch,
+        None if head.api_key == OWNED_KEY && head.length > limits::FREE_OWNED_CALL_BYTES => {
+            QuotaDemand::Produce(head.length)
+        }
         _ if refusals_from.is_some() => QuotaDemand::Mutation,
         _ => QuotaDemand::Other,
     };

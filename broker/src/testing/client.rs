@@ -7,10 +7,16 @@ use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_test_kit::batch::{changed, of_values};
+use ottla_wire::apis::Api;
 use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::NOW;
+
+/// The key that decides the headers of an API, also of the private one.
+fn key_of(number: i16) -> ApiKey {
+    ApiKey::try_from(number).unwrap_or_else(|()| Api::find(number).unwrap().key)
+}
 
 /// A client without any wisdom: frames out, frames in.
 pub struct Client {
@@ -42,11 +48,7 @@ impl Client {
             .with_client_id(Some(StrBytes::from_static_str("test")))
             .encode(&mut frame, Q::header_version(version))
             .unwrap();
-        frame.put(
-            MessageCodec::request(ApiKey::try_from(Q::KEY).unwrap(), version)
-                .encode(request)
-                .unwrap(),
-        );
+        frame.put(MessageCodec::request(key_of(Q::KEY), version).encode(request).unwrap());
         let length = frame.len() as i32 - 4;
         frame[..4].copy_from_slice(&length.to_be_bytes());
         frame.to_vec()
@@ -64,7 +66,7 @@ impl Client {
     /// The next answer, which must be to the request with this correlation id.
     pub async fn receive<Q: Request>(&mut self, version: i16, correlation_id: i32) -> Q::Response {
         let mut frame = self.receive_raw().await.expect("an answer");
-        let key = ApiKey::try_from(Q::KEY).unwrap();
+        let key = key_of(Q::KEY);
         let header =
             ResponseHeader::decode(&mut frame, key.response_header_version(version)).unwrap();
         assert_eq!(header.correlation_id, correlation_id);

@@ -17,6 +17,7 @@ use ottla_env::delay;
 use ottla_env::net::{self, Socket};
 use ottla_model::admin_port::NAMESPACE_TAG;
 use ottla_model::{ClusterId, HostPort, NamespaceName, printable};
+use ottla_wire::apis::Api;
 use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
@@ -330,7 +331,8 @@ impl KafkaClient {
             .with_client_id(Some(client_id));
         let mut start = BytesMut::new();
         header.encode(&mut start, R::header_version(version))?;
-        let key = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
+        let key = ApiKey::try_from(R::KEY).ok().or_else(|| Api::find(R::KEY).map(|api| api.key));
+        let key = key.expect("a request has the key of an API");
         let body = MessageCodec::request(key, version).encode(request)?;
         let length = u32::try_from(start.len() + body.len())?.to_be_bytes();
         self.socket.write_all_buf(&mut Buf::chain(&length[..], start).chain(body)).await?;
@@ -352,9 +354,8 @@ impl KafkaClient {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let mut frame = Bytes::from(frame);
-        let api = ApiKey::try_from(R::KEY).map_err(|()| anyhow::anyhow!("unknown API key"))?;
-        ResponseHeader::decode(&mut frame, api.response_header_version(version))?;
-        let response = MessageCodec::response(api, version).decode(&mut frame)?;
+        ResponseHeader::decode(&mut frame, key.response_header_version(version))?;
+        let response = MessageCodec::response(key, version).decode(&mut frame)?;
         anyhow::ensure!(
             !frame.has_remaining(),
             "{} unexpected bytes after the response",

@@ -15,7 +15,7 @@
 //! seconds and gigabytes.
 //!
 //! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`response`], [`fetch_response`], [`share_fetch_response`],
-//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`cut_filter`], [`record_cursor`], [`otlp`], [`limits`].
+//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`cut_filter`], [`record_cursor`], [`otlp`], [`owned`], [`limits`].
 
 pub mod apis;
 pub mod batch;
@@ -31,6 +31,7 @@ pub mod key_hash;
 pub mod limits;
 mod lz4_frame;
 pub mod otlp;
+pub mod owned;
 #[cfg(test)]
 mod packing;
 pub mod record_cursor;

@@ -4,6 +4,7 @@ mod apis;
 mod audit;
 mod groups;
 mod neighbours;
+mod owned;
 mod records;
 mod tenants;
 mod topics;

@@ -2,11 +2,15 @@
 
 use bytes::Bytes;
 use kafka_protocol::messages::RequestKind;
+use kafka_protocol::protocol::Decodable as _;
 use ottla_env::Random;
+use ottla_format::owned::{OwnedCall, OwnedChange, OwnedHold, OwnedVersion, OwnerQuery};
+use ottla_model::{Offset, TopicId};
 use ottla_wire::apis::{APIS, Api};
 use ottla_wire::codec::MessageCodec;
 use ottla_wire::frame::FrameReader;
 use ottla_wire::otlp;
+use ottla_wire::owned::{OWNED_KEY, OWNED_VERSION, OwnedRequest};
 use ottla_wire::request::{self, RequestHead};
 use tokio::runtime;
 
@@ -15,6 +19,9 @@ use crate::damage::below;
 
 /// Values that are kept of a push.
 const POINTS_MAX: usize = 100;
+
+/// The correlation id and the client id of a request.
+const IDS: [u8; 8] = [0, 0, 0, 7, 0, 2, b'm', b'e'];
 
 pub(super) const TARGETS: &[Target] = &[
     Target { name: "frames", read: read_frames, examples: frames, reseal: None },
@@ -35,15 +42,39 @@ fn requests(random: &Random) -> Inputs {
     let texts = |(api, version)| {
         [None, Some(&b"gr\xfcn"[..])].map(|text| request(api, version, text, random))
     };
-    Ok(versions.flat_map(texts).collect())
+    Ok(versions.flat_map(texts).chain(owned_requests()).collect())
+}
+
+/// A request with each call of the private API.
+fn owned_requests() -> [Vec<u8>; 5] {
+    let id = || "orders".to_owned();
+    let hold = OwnedHold { topic: TopicId(5), offsets: vec![Offset(0), Offset(500)] };
+    let change = OwnedChange::new("source", OwnedVersion::NONE).put("a", "value").remove("b");
+    let calls = [
+        OwnedCall::Read { id: id(), prefix: "step/".into(), after: Some("step/1".into()) },
+        OwnedCall::Change {
+            id: id(),
+            nonce: 7,
+            producer: None,
+            change: change.holding(vec![hold]),
+        },
+        OwnedCall::AwaitArchive { id: id(), version: OwnedVersion::NONE },
+        OwnedCall::List(OwnerQuery { after: id(), ..OwnerQuery::default() }),
+        OwnedCall::Delete(id()),
+    ];
+    calls.map(|call| {
+        let call = call.encode();
+        let head = [OWNED_KEY.to_be_bytes(), OWNED_VERSION.to_be_bytes()].concat();
+        [&head[..], &IDS, &(call.len() as u32).to_be_bytes(), &call[..]].concat()
+    })
 }
 
 fn request(api: &Api, version: i16, text: Option<&[u8]>, random: &Random) -> Vec<u8> {
     let flexible = api.request_is_flexible(version);
     let mut bytes = (api.key as i16).to_be_bytes().to_vec();
     bytes.extend(version.to_be_bytes());
-    // Correlation id, client id, no tagged fields.
-    bytes.extend([0, 0, 0, 7, 0, 2, b'm', b'e']);
+    bytes.extend(IDS);
+    // No tagged fields.
     bytes.extend(flexible.then_some(0));
     let mut next = |bound: usize| below(random, bound);
     bytes.extend(match text {
@@ -66,6 +97,10 @@ fn read_request(bytes: &[u8]) -> Verdict {
         rest = api.shape.with_valid_text(&rest, head.version, flexible)?.into();
         let again = api.shape.check(&rest, head.version, flexible)?;
         assert!(!again.has_malformed_text, "a string is still not UTF-8");
+    }
+    if api.is_private() {
+        let request = OwnedRequest::decode(&mut rest, head.version)?;
+        return Ok(OwnedCall::decode(&request.call).map(drop)?);
     }
     let codec = MessageCodec::request(api.key, head.version);
     RequestKind::decode(api.key, &mut codec.for_struct(rest)?, codec.struct_version)?;

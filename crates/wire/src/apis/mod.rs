@@ -7,13 +7,14 @@
 
 mod table;
 
-pub use table::APIS;
+pub use table::{APIS, OWNED_API};
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use kafka_protocol::messages::ApiKey;
 
+use crate::owned::OWNED_KEY;
 use crate::shape::Shape;
 
 /// A range of versions, both ends included.
@@ -35,7 +36,7 @@ impl Versions {
 /// An API that is served.
 #[derive(Clone, Copy, Debug)]
 pub struct Api {
-    /// Its key.
+    /// Its key. The [private API](OWNED_API) has that of the API whose headers and treatment it shares.
     pub key: ApiKey,
     /// Its name in Kafka's documentation.
     pub name: &'static str,
@@ -76,7 +77,13 @@ pub enum ApiKind {
 impl Api {
     /// The API with this key; `None` when it is not served in any version.
     pub fn find(key: i16) -> Option<&'static Api> {
-        APIS.iter().find(|api| api.key as i16 == key)
+        let of_kafka = APIS.iter().find(|api| api.key as i16 == key);
+        of_kafka.or((key == OWNED_KEY).then_some(&OWNED_API))
+    }
+
+    /// Whether it is the [private API](OWNED_API).
+    pub fn is_private(&self) -> bool {
+        self.name == OWNED_API.name
     }
 
     /// Whether this version's request header has tagged fields.

@@ -10,6 +10,7 @@ mod transactions;
 
 use kafka_protocol::messages::ApiKey;
 
+pub use self::transactions::OWNED_API;
 use super::{Api, ApiKind, Versions};
 use crate::shape::FieldType::{Bytes, Fixed, FixedList, Inner, List, Text, TextList};
 use crate::shape::Shape;

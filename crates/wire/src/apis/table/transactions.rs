@@ -4,7 +4,8 @@ use kafka_protocol::messages::ApiKey;
 
 use super::{BOOL, INT16, INT32, INT64, api};
 use crate::apis::{Api, ApiKind};
-use crate::shape::FieldType::{Fixed, FixedList, List, Text, TextList};
+use crate::owned::OWNED_VERSION;
+use crate::shape::FieldType::{Bytes, Fixed, FixedList, List, Text, TextList};
 use crate::shape::Shape;
 
 const TOPIC: Shape = Shape::of(&[
@@ -121,5 +122,16 @@ pub(super) const LIST: Api = api(
         FixedList(INT64).always(), // producer ids
         Fixed(INT64).since(1),     // least duration
         Text.since(2),             // regular expression
+    ]),
+);
+
+/// Ottla's [private API](crate::owned), which is not in the table. It has its own key on the wire.
+pub const OWNED_API: Api = api(
+    ApiKey::EndTxn,
+    "OwnedDocuments",
+    (OWNED_VERSION, OWNED_VERSION),
+    ApiKind::Call,
+    Shape::of(&[
+        Bytes.always(), // call
     ]),
 );
