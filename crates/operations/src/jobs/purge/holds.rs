@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use ottla_control_api::{CallError, DocumentRead, TypedCalls as _, queries};
 use ottla_env::Clock;
 use ottla_format::hold::RecordHold;
-use ottla_model::{TimestampMs, TopicId, TopicName, counted};
+use ottla_format::owned::OwnerKeys;
+use ottla_model::{TimestampMs, TopicId, TopicName, counted, printable};
 use ottla_node::utc;
 
 use crate::access::ClusterAccess;
@@ -14,11 +15,12 @@ use crate::access::ClusterAccess;
 struct HeldTopics<'a> {
     first: &'a TopicName,
     others: usize,
-    until: TimestampMs,
+    /// `None` for the hold of a transactional id, which moves.
+    until: Option<TimestampMs>,
 }
 
-/// A line for each holder, such as a cut, that keeps records of these topics until a time.
-pub(super) async fn firm_holds(
+/// A line for each holder, such as a cut or an endpoint of steps, that keeps records of these topics.
+pub(super) async fn remaining_holds(
     access: &ClusterAccess,
     topics: &[(TopicId, TopicName)],
 ) -> Result<Vec<String>, CallError> {
@@ -35,8 +37,10 @@ pub(super) async fn firm_holds(
         for entry in page.found.into_iter().flatten() {
             if let Some((topic, holder)) = RecordHold::parse_key(&entry.key)
                 && let Some(first) = names.get(&topic)
-                && let Some(until) = RecordHold::decode(&entry.value).until
-                && until > Clock::system().now()
+                && let until = RecordHold::decode(&entry.value).until
+                && until.map_or(OwnerKeys::of_holder(holder).is_some(), |until| {
+                    until > Clock::system().now()
+                })
             {
                 let known = holders.entry(holder.to_owned()).and_modify(|held| held.others += 1);
                 known.or_insert(HeldTopics { first, others: 0, until });
@@ -55,10 +59,15 @@ fn line(holder: &str, held: &HeldTopics<'_>) -> String {
         0 => String::new(),
         count => format!(" and {}", counted(count, "other topic")),
     };
+    let end = held.until.map(|until| format!(" until {}", utc(until))).unwrap_or_default();
+    let remedy = match held.until {
+        Some(_) => "end the hold with `ottla cut delete`",
+        None => "expire its steps or run `ottla source delete`",
+    };
     format!(
-        "{holder} holds topic {}{others} until {}, so expired records and replaced values may \
-         remain; end the hold with `ottla cut delete`, and repeat the purge",
+        "{} holds topic {}{others}{end}, so expired records and replaced values may remain; {remedy}, \
+         and repeat the purge",
+        printable(holder),
         held.first,
-        utc(held.until)
     )
 }

@@ -81,7 +81,7 @@ pub async fn purge_all(
     let rewriting = async |author| Box::pin(rewrite(access, author, options, &mut uploads)).await;
     let mut report = as_compactor(access, JobId::MERGE, rewriting).await?;
     report.remaining.extend(uploads.remaining());
-    report.remaining.extend(holds::firm_holds(access, &options.topics).await?);
+    report.remaining.extend(holds::remaining_holds(access, &options.topics).await?);
     let deleted = until_deleted(access, options).await?;
     report.remaining.extend(deleted.stalled);
     progress::begin("listing the bucket and deleting orphans");
