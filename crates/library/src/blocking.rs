@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
 
+pub use crate::ordered::blocking::OrderedSource;
 use crate::{
     Cut, CutOptions, Fault, Options, PartitionRange, Position, ProducerOptions, ReadOptions,
     Record, Result, Split, StoredRecord, Topic, Verdict,
@@ -21,7 +22,9 @@ impl Wake for Unpark {
     }
 }
 
-fn wait<T>(operation: impl Future<Output = T>) -> T {
+/// Runs an operation on this thread.
+#[doc(hidden)]
+pub fn wait<T>(operation: impl Future<Output = T>) -> T {
     // Within a task of the host's Tokio, its budget would run out and never return.
     let mut operation = pin!(tokio::task::unconstrained(operation));
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));

@@ -37,6 +37,8 @@ pub enum ErrorKind {
     Closed,
     /// Anything else.
     Other,
+    /// The position of a source is not the expected one.
+    Conflict,
 }
 
 /// A failure: what, where, and what to do.
@@ -46,12 +48,13 @@ pub struct Error {
     message: String,
     code: Option<i16>,
     stored: Vec<Option<Position>>,
+    refused_record: Option<usize>,
 }
 
 impl Error {
     /// An error with a message for people.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), code: None, stored: Vec::new() }
+        Self { kind, message: message.into(), code: None, stored: Vec::new(), refused_record: None }
     }
 
     /// Its kind.
@@ -67,6 +70,11 @@ impl Error {
     /// After a send that has failed midway: for each record its position, if it is known to be stored.
     pub fn stored(&self) -> &[Option<Position>] {
         &self.stored
+    }
+
+    /// After an append: the index of the record that cannot be produced. Nothing is committed.
+    pub fn refused_record(&self) -> Option<usize> {
+        self.refused_record
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
@@ -85,6 +93,14 @@ impl Error {
 
     pub(crate) fn with_stored(self, stored: Vec<Option<Position>>) -> Self {
         Self { stored, ..self }
+    }
+
+    pub(crate) fn with_refused_record(self, index: usize) -> Self {
+        Self { refused_record: Some(index), ..self }
+    }
+
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
     }
 
     pub(crate) fn with_advice(self, advice: &str) -> Self {

@@ -7,6 +7,7 @@ use ottla_client::context::ClientContext;
 use ottla_client::credentials::ConnectionSecurity;
 use ottla_client::deadline::Deadline;
 use ottla_client::kafka::KafkaClient;
+use ottla_model::HostPort;
 use ottla_node::{BucketReader, NodeOptions};
 
 use crate::embedded::{EmbeddedNode, NodeAddresses, NodeSupervisor};
@@ -85,6 +86,14 @@ impl Options {
         };
         let addresses = owner.instance.run(greet).await;
         Ottla::of(owner, addresses).await
+    }
+
+    /// As [`Self::connect`], with the credentials of a command line. It does not contact the brokers.
+    #[doc(hidden)]
+    pub fn connect_as(&self, brokers: Vec<HostPort>, client: Arc<ClientContext>) -> Result<Ottla> {
+        let owner =
+            InstanceOwner::start((Destination::Cluster(brokers), None), client, self.timeout)?;
+        Ok(Ottla { owner: Arc::new(owner), addresses: Arc::default() })
     }
 
     fn start(

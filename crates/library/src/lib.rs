@@ -8,8 +8,10 @@
 //! | [`blocking`] | the same interface without `async` |
 //! | `handle`, `topics`, `faults` | [`Ottla`] and its operations |
 //! | `producer`, `reader`, `consumer`, `share_consumer` | the handles that write and read |
+//! | `ordered` | named sources, which store their position with their records |
 //! | `cuts`, `split`, `split_reader` | cuts; the shares of the records between two, and their reader |
 //! | `member`, `predecessors`, `cursor`, `source` | heartbeats; the members of earlier owners; positions; the two origins of records |
+//! | `owned`, `ranges` | the documents of transactional ids, and reads of exact offsets, for Ottla's own crates |
 //! | `link` | a connection, and the repetition of requests |
 //! | `instance`, `embedded` | the threads of an instance; its node |
 //! | `options`, `record`, `error` | values |
@@ -28,8 +30,13 @@ mod limits;
 mod link;
 mod member;
 mod options;
+mod ordered;
+#[doc(hidden)]
+pub mod owned;
 mod predecessors;
 mod producer;
+#[doc(hidden)]
+pub mod ranges;
 mod reader;
 mod record;
 mod share_consumer;
@@ -45,6 +52,8 @@ pub use error::{Error, ErrorKind, Result};
 pub use faults::Fault;
 pub use handle::{Ottla, connect, open};
 pub use options::{Codec, Options, ProducerOptions, ReadOptions, Start};
+pub use ordered::{OrderedSource, SourceRecord};
+pub use ottla_appends::{AppendReceipt, SourcePosition, SourceSummary};
 pub use producer::Producer;
 pub use reader::Reader;
 pub use record::{Header, Position, Record, StoredRecord};

@@ -166,13 +166,23 @@ impl RecordSource {
         wanted: &[(PartitionKey, i64)],
         deadline: Instant,
     ) -> Result<Vec<FetchedPart>> {
+        self.fetch_within(wanted, deadline, POLL_BYTES).await
+    }
+
+    /// The same with a bound on the bytes of each partition, which only a broker heeds.
+    pub async fn fetch_within(
+        &mut self,
+        wanted: &[(PartitionKey, i64)],
+        deadline: Instant,
+        partition_bytes: usize,
+    ) -> Result<Vec<FetchedPart>> {
         if let Destination::Bucket { .. } = self.link.instance.destination {
             return fetch_from(self.bucket(), wanted, self.isolation, deadline).await;
         }
         let partitions = wanted.iter().map(|(key, offset)| {
             let partition =
                 WirePartition::default().with_partition(key.index).with_fetch_offset(*offset);
-            (key, partition.with_partition_max_bytes(POLL_BYTES as i32))
+            (key, partition.with_partition_max_bytes(partition_bytes.min(POLL_BYTES) as i32))
         });
         let topics = by_topic(partitions, |key, partitions| {
             FetchTopic::default().with_topic_id(key.topic_id).with_partitions(partitions)

@@ -13,6 +13,7 @@ use super::Producer;
 use crate::consumer::Consumer;
 use crate::error::{Error, Result, check};
 use crate::link::{Retries, by_topic};
+use crate::owned::{OwnedChange, OwnedCommit, OwnedOutcome, is_full};
 
 /// The versions in which a transaction needs no other requests, and each has a new epoch (KIP-890).
 const END_TXN_VERSION: i16 = 5;
@@ -59,6 +60,28 @@ impl Producer {
     /// When the producer is fenced, or the outcome is unknown.
     pub async fn abort(&mut self) -> Result<()> {
         self.end_transaction(false).await
+    }
+
+    /// See [`crate::owned::commit`].
+    pub(crate) async fn commit_with(&mut self, change: &OwnedChange) -> Result<OwnedOutcome> {
+        let id = self.required_id()?;
+        self.check_transaction()?;
+        let was_in_transaction = std::mem::replace(&mut self.is_in_transaction, true);
+        // Until the outcome is known: a late commit must not include further records.
+        self.is_spoiled = true;
+        let commit = self.source.link.commit_owned(id.as_str(), self.identity, change);
+        let refusal = match self.ottla.instance().run(commit).await {
+            Ok(Some(OwnedCommit { version, producer })) => {
+                self.continue_as((producer.id.0, producer.epoch.0));
+                return Ok(OwnedOutcome::Applied(version));
+            }
+            Ok(None) => Ok(OwnedOutcome::Conflict),
+            Err(error) if is_full(&error) => Err(error),
+            Err(error) => return Err(error),
+        };
+        self.is_in_transaction = was_in_transaction;
+        self.is_spoiled = false;
+        refusal
     }
 
     async fn commit_offsets(
