@@ -1,0 +1,166 @@
+//! The new records of one transaction, on their way into batches.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence, TimestampMs};
+use ottla_service::records::Partitioner;
+use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+use ottla_wire::fetched::FetchedRecord;
+
+use crate::error::{BrokenRecord, SourceRefusal};
+use crate::limits::{BATCH_BYTES, RECORD_BYTES_MAX};
+use crate::port::{TransactionalBatch, WritableTopic};
+use crate::request::PositionedRecord;
+
+/// The usual bytes of the lengths around a record or a header.
+const OVERHEAD_BYTES: usize = 12;
+
+/// The records that a partition waits for.
+struct PartitionBacklog {
+    /// Their indexes in the append. Never empty.
+    indexes: VecDeque<usize>,
+    /// The sequence of the first.
+    sequence: i32,
+    /// It shrinks until the topic accepts the batches.
+    batch_bytes_max: usize,
+}
+
+/// The records that a transaction lacks.
+pub(crate) struct UnsentRecords<'a> {
+    records: &'a [PositionedRecord<'a>],
+    backlogs: BTreeMap<(&'a str, i32), PartitionBacklog>,
+    now: TimestampMs,
+}
+
+impl<'a> UnsentRecords<'a> {
+    pub fn new(records: &'a [PositionedRecord<'a>], now: TimestampMs) -> Self {
+        Self { records, backlogs: BTreeMap::new(), now }
+    }
+
+    /// Adds the records of one topic. `turn` chooses the partition of those without a key.
+    pub fn add(
+        &mut self,
+        topic: WritableTopic,
+        indexes: &[usize],
+        turn: u32,
+    ) -> Result<(), BrokenRecord> {
+        let batch_bytes_max = BATCH_BYTES.min(topic.batch_bytes_max.unwrap_or(usize::MAX));
+        for &index in indexes {
+            let record = &self.records[index];
+            let by_key = || Partitioner::Java.partition(record.key, topic.partitions, turn);
+            let partition = record.partition.unwrap_or_else(by_key);
+            check(record, partition, topic).map_err(|refusal| BrokenRecord { index, refusal })?;
+            let empty =
+                || PartitionBacklog { indexes: VecDeque::new(), sequence: 0, batch_bytes_max };
+            let backlog = self.backlogs.entry((record.topic, partition)).or_insert_with(empty);
+            backlog.indexes.push_back(index);
+        }
+        Ok(())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.backlogs.is_empty()
+    }
+
+    /// The next batch of each partition, until they have `bytes_max`. A partition's batch stays the same until it is
+    /// stored or divided, so a repetition is recognized by its sequence.
+    pub fn next_round(
+        &self,
+        producer: ProducerIdAndEpoch,
+        bytes_max: usize,
+    ) -> Vec<TransactionalBatch<'a>> {
+        let mut round = Vec::new();
+        let mut bytes = 0;
+        for (&(topic, partition), backlog) in &self.backlogs {
+            let batch = self.next_batch(topic, partition, backlog, producer);
+            bytes += batch.bytes.len();
+            round.push(batch);
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        round
+    }
+
+    fn next_batch(
+        &self,
+        topic: &'a str,
+        partition: i32,
+        backlog: &PartitionBacklog,
+        ProducerIdAndEpoch { id, epoch }: ProducerIdAndEpoch,
+    ) -> TransactionalBatch<'a> {
+        let time_of =
+            |record: &PositionedRecord<'_>| record.timestamp.map_or(self.now, TimestampMs);
+        let base_time = time_of(&self.records[backlog.indexes[0]]);
+        let producer = BatchProducer { id, epoch, base_sequence: Sequence(backlog.sequence) };
+        let mut stamp =
+            BatchStamp { producer, is_transactional: true, base_time, max_time: base_time };
+        let mut builder = BatchBuilder::default();
+        let mut count = 0;
+        for record in backlog.indexes.iter().map(|index| &self.records[*index]) {
+            let time = time_of(record);
+            let deltas = RecordDeltas { offset: count as i64, time_ms: time.0 - base_time.0 };
+            // The broker refuses a record that is too large, and that one alone.
+            let bytes_max = if count == 0 { usize::MAX } else { backlog.batch_bytes_max };
+            if !builder.push_at(&content(record), deltas, bytes_max) {
+                break;
+            }
+            stamp.max_time = stamp.max_time.max(time);
+            count += 1;
+        }
+        TransactionalBatch { topic, partition, count, bytes: builder.finish_stamped(stamp) }
+    }
+
+    pub fn note_stored(&mut self, batch: &TransactionalBatch<'a>) {
+        let backlog = self.backlog(batch);
+        backlog.indexes.drain(..batch.count);
+        // Sequences wrap to 0.
+        backlog.sequence = backlog.sequence.wrapping_add(batch.count as i32) & i32::MAX;
+        if backlog.indexes.is_empty() {
+            self.backlogs.remove(&(batch.topic, batch.partition));
+        }
+    }
+
+    /// Makes later batches shorter than one that is refused.
+    pub fn divide(&mut self, batch: &TransactionalBatch<'a>) {
+        self.backlog(batch).batch_bytes_max = batch.bytes.len() / 2;
+    }
+
+    /// The index in the append of a record in a batch.
+    pub fn index_of(&mut self, batch: &TransactionalBatch<'a>, in_batch: usize) -> usize {
+        self.backlog(batch).indexes[in_batch]
+    }
+
+    fn backlog(&mut self, batch: &TransactionalBatch<'a>) -> &mut PartitionBacklog {
+        let found = self.backlogs.get_mut(&(batch.topic, batch.partition));
+        found.expect("a batch has the first records of a backlog")
+    }
+}
+
+fn check(
+    record: &PositionedRecord<'_>,
+    partition: i32,
+    topic: WritableTopic,
+) -> Result<(), SourceRefusal> {
+    if !(0..topic.partitions).contains(&partition) {
+        return Err(SourceRefusal::UnknownPartition(topic.partitions));
+    }
+    if record.timestamp.is_some_and(|time| time < 0) {
+        return Err(SourceRefusal::NegativeTimestamp);
+    }
+    let mut bytes = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+    for (name, value) in record.headers {
+        bytes += OVERHEAD_BYTES + name.len() + value.as_deref().map_or(0, <[u8]>::len);
+    }
+    if bytes > RECORD_BYTES_MAX { Err(SourceRefusal::TooLarge) } else { Ok(()) }
+}
+
+fn content<'a>(record: &PositionedRecord<'a>) -> FetchedRecord<'a> {
+    let headers = record.headers.iter().map(|(name, value)| (&name[..], value.as_deref()));
+    FetchedRecord {
+        key: record.key,
+        value: record.value,
+        headers: headers.collect(),
+        ..FetchedRecord::default()
+    }
+}

@@ -1,0 +1,30 @@
+//! The bounds of ordered appends, each with its reason.
+
+use std::time::Duration;
+
+/// The longest position. Every controller keeps one for each source.
+pub const POSITION_BYTES_MAX: usize = 256;
+
+/// The longest note of a source. Each commit writes it again.
+pub const NOTE_BYTES_MAX: usize = 8 << 10;
+
+/// The bytes of a batch, unless one record has more, or the topic accepts less. Kafka's default limit is a little higher.
+pub const BATCH_BYTES: usize = 1_000_000;
+
+/// The longest record. With the batches before it, it fits into the longest request that a broker reads.
+pub const RECORD_BYTES_MAX: usize = 64 << 20;
+
+/// The shortest range of the random pause before a repetition. It doubles up to [`PAUSE_MAX`].
+pub const PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// The longest pause. Writers that abort each other's transactions need a gap in which one can upload and commit.
+pub const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The bytes of batches that a writer within a broker has in flight, unless one has more.
+pub const SERVICE_ROUND_BYTES: usize = 2 << 20;
+
+/// The time-out of such a writer's transaction. After its broker's crash, readers of committed records wait this long.
+pub const SERVICE_TRANSACTION_TIMEOUT_MS: i32 = 30_000;
+
+/// The time in which such a writer repeats its steps. It covers an election.
+pub const SERVICE_RETRY_TIME: Duration = Duration::from_secs(20);
