@@ -383,7 +383,8 @@ impl OpenedController {
             metrics.clone(),
             options.feature_level_max,
         );
-        let raft = match start_raft(&options, identity, store, state_machine, &random).await {
+        let starting = Box::pin(start_raft(&options, identity, store, state_machine, &random));
+        let raft = match starting.await {
             Ok(raft) => raft,
             Err(error) => {
                 close(&options, writer).await;

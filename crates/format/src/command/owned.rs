@@ -27,8 +27,8 @@ command_struct! {
         producer: Option<ProducerIdAndEpoch>,
         /// Whether all documents and holds are removed before the change.
         clears: bool,
-        /// The change.
-        change: OwnedChange,
+        /// The change. Boxed, so that no other command grows.
+        change: Box<OwnedChange>,
     }
 }
 
@@ -183,13 +183,13 @@ pub struct OwnedExcess {
     pub max: usize,
 }
 
-impl CommandField for OwnedChange {
+impl CommandField for Box<OwnedChange> {
     fn encode(&self, out: &mut Vec<u8>) {
-        WireValue::put(self, out);
+        WireValue::put(&**self, out);
     }
 
     fn decode(r: &mut ByteReader<'_>, _: u8) -> Result<Self, DecodeError> {
-        Self::read(r, "change of owned documents")
+        OwnedChange::read(r, "change of owned documents").map(Self::new)
     }
 
     fn check_texts(&self) -> TextCheck {

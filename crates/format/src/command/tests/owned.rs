@@ -13,9 +13,9 @@ pub(super) fn samples() -> Vec<Command> {
         nonce: 7,
         producer: Some(ProducerIdAndEpoch { id: ProducerId(9), epoch: ProducerEpoch(2) }),
         clears: false,
-        change: change.holding(vec![hold]),
+        change: change.holding(vec![hold]).into(),
     };
-    let change = OwnedChange::new("", expected);
+    let change = Box::new(OwnedChange::new("", expected));
     let deletion = ChangeOwned { producer: None, clears: true, change, ..commit.clone() };
     timed([commit, deletion].map(CommandBody::ChangeOwned).into())
 }

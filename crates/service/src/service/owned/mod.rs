@@ -70,7 +70,7 @@ impl Service {
         if let Some(excess) = change.excess() {
             return Err(ServiceError::new(Kind::InvalidRequest, excess.to_string()));
         }
-        let mut change = change.clone();
+        let mut change = Box::new(change.clone());
         if let Some(holds) = &mut change.holds {
             self.resolve_holds(caller, holds).await?;
         }
@@ -100,7 +100,7 @@ impl Service {
                 nonce: self.random().u64(),
                 producer: None,
                 clears: true,
-                change: OwnedChange::new("", version),
+                change: OwnedChange::new("", version).into(),
             };
             if self.propose_owned(caller, command).await?.is_some() {
                 return Ok(());

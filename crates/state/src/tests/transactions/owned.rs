@@ -27,7 +27,7 @@ impl Fixture {
     /// A command with a nonce of its own.
     pub(super) fn owned_command(&self, id: &str, change: OwnedChange) -> ChangeOwned {
         let nonce = 1_000 + self.log.len() as u64;
-        ChangeOwned { id: id.into(), nonce, producer: None, clears: false, change }
+        ChangeOwned { id: id.into(), nonce, producer: None, clears: false, change: change.into() }
     }
 
     pub(super) fn commit_command(&self, client: Client, change: OwnedChange) -> ChangeOwned {
