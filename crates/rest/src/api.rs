@@ -3,7 +3,7 @@
 use ottla_http_server::{HttpApi, HttpApiInfo, RouteTable};
 
 use crate::formats::V2_TYPES;
-use crate::{RestState, cloud_events, instances, metadata, queues, reading, v3, writing};
+use crate::{RestState, cloud_events, instances, metadata, queues, reading, sources, v3, writing};
 
 /// The routes of the REST API, for a listener.
 pub fn http_api(state: RestState) -> HttpApi {
@@ -24,6 +24,7 @@ fn routes() -> RouteTable<RestState> {
     reading::add_routes(&mut table);
     instances::add_routes(&mut table);
     queues::add_routes(&mut table);
+    sources::add_routes(&mut table);
     cloud_events::add_routes(&mut table);
     v3::add_routes(&mut table);
     table

@@ -18,6 +18,7 @@
 //! | `metadata` | topics, partitions, offsets and brokers in v2 |
 //! | `instances` | consumer instances, at any broker |
 //! | `queues` | share groups for HTTP workers |
+//! | `sources` | ordered appends |
 //! | `cloud_events` | CloudEvents by the Kafka binding |
 //! | `reading` | pages of records; the read by offset; the live tail |
 //! | `writing` | the produce of v2, and the streamed one of v3 |
@@ -37,6 +38,7 @@ mod queues;
 mod reading;
 mod scalars;
 mod schemas;
+mod sources;
 mod state;
 mod time;
 mod v3;

@@ -119,7 +119,7 @@ pub const INSTANCE_TEXT_BYTES_MAX: usize = 1_024;
 /// The requests that wait for one instance. A client sends one at a time.
 pub const INSTANCE_REQUESTS_MAX: usize = 4;
 
-/// The topics of a subscription or of a queue's fetch. A pattern may match more.
+/// The topics of a subscription, of a queue's fetch or of a source's append. A pattern may match more.
 pub const TOPICS_MAX: usize = 256;
 
 /// The partitions in a request to an instance.

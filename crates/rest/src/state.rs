@@ -9,6 +9,7 @@ use ottla_service::{Caller, Service};
 
 use crate::instances::InstanceDirectory;
 use crate::limits::{INLINE_WORK_BYTES_MAX, PAGES_BYTES_MIN};
+use crate::sources::SourceTurns;
 use crate::writing::ProducerChannels;
 
 /// The REST API of one broker. Cheap to clone.
@@ -17,6 +18,7 @@ pub struct RestState {
     pub(crate) backend: RestBackend,
     pub(crate) channels: Arc<ProducerChannels>,
     pub(crate) instances: Arc<InstanceDirectory>,
+    pub(crate) source_turns: Arc<SourceTurns>,
     tasks: VitalTasks,
 }
 
@@ -41,7 +43,7 @@ impl RestState {
         let tasks = VitalTasks::default();
         let channels = ProducerChannels::start(&tasks);
         let instances = InstanceDirectory::start(backend.clone(), tasks.clone());
-        Self { backend, channels, instances, tasks }
+        Self { backend, channels, instances, source_turns: Arc::default(), tasks }
     }
 
     /// Waits until one of its tasks has panicked, and returns its name.

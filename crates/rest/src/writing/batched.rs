@@ -38,22 +38,22 @@ pub struct ProduceRequestV2<'a> {
 /// A record.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct SentRecordV2<'a> {
+pub struct SentRecordV2<'a> {
     #[serde(borrow, default)]
     #[schemars(with = "serde_json::Value")]
-    key: Option<&'a RawValue>,
+    pub key: Option<&'a RawValue>,
     /// Null is a tombstone.
     #[serde(borrow, default)]
     #[schemars(with = "serde_json::Value")]
-    value: Option<&'a RawValue>,
+    pub value: Option<&'a RawValue>,
     /// By default, the key chooses it as in the Java client.
     #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
-    partition: Option<i32>,
+    pub partition: Option<i32>,
     #[serde(borrow, default)]
     #[schemars(with = "Option<SentHeaders<'static>>")]
-    headers: Option<&'a RawValue>,
+    pub headers: Option<&'a RawValue>,
     /// By default, the broker's time.
-    timestamp: Option<SentTimestamp>,
+    pub timestamp: Option<SentTimestamp>,
 }
 
 /// A request without its body.
@@ -114,7 +114,8 @@ fn parse(body: &Bytes, format: EmbeddedFormat) -> HttpResult<ParsedProduce> {
 }
 
 impl SentRecordV2<'_> {
-    fn convert(self, format: EmbeddedFormat, arena: &mut BytesMut) -> HttpResult<NewRecord> {
+    /// The record as it is stored. In a format with schemas, its key and its value are still JSON.
+    pub fn convert(self, format: EmbeddedFormat, arena: &mut BytesMut) -> HttpResult<NewRecord> {
         let mut bytes_of = |part: &str, json: Option<&RawValue>| {
             let bytes = json.map(|json| data_bytes(format, json, arena)).transpose();
             bytes.map_err(|reason| unconvertible(part, reason))

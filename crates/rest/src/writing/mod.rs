@@ -21,8 +21,9 @@ use ottla_http_server::{HttpRoute, RouteTable};
 use ottla_service::QuotaUse;
 
 pub use appender::TopicAppender;
+pub use batched::SentRecordV2;
 pub use channels::ProducerChannels;
-pub use fields::malformed;
+pub use fields::{RecordEncoder, SentHeaders, malformed};
 pub use receipts::{ProduceResponseV2, SchemaIds, respond_with_receipts};
 
 use self::batched::ProduceRequestV2;
