@@ -71,6 +71,11 @@ pub fn growth_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
     Some(ottla_policies::growth_job(surroundings.service.clone()?))
 }
 
+/// The job of pipelines, which every broker runs.
+pub fn pipeline_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
+    Some(ottla_pipelines::pipeline_job(surroundings.service.clone()?))
+}
+
 /// The running jobs.
 pub(crate) struct NodeJobs {
     /// `None` with a broker: its session holds the leases.

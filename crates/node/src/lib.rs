@@ -80,7 +80,7 @@ pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
 pub use fence_check::require_fence;
 pub use http_listeners::{HttpApiKind, HttpListenerOptions};
-pub use jobs::{JobOptions, JobSurroundings, StoredKind, growth_kind, link_kind};
+pub use jobs::{JobOptions, JobSurroundings, StoredKind, growth_kind, link_kind, pipeline_kind};
 pub use limits::DRAIN_MAX;
 pub use memory::{MachineMemory, MemoryPlan};
 pub use node::Node;

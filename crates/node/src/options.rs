@@ -131,6 +131,7 @@ impl NodeOptions {
                 stored_kinds: vec![
                     link_kind,
                     growth_kind,
+                    crate::pipeline_kind,
                     #[cfg(feature = "iceberg")]
                     crate::table_kind,
                 ],

@@ -5,7 +5,7 @@
 //! Names begin with `ottla_` (`process_` for values of the operating system) and use base units
 //! (`_seconds`, `_bytes`, `_ratio`). Counters end in `_total`. Label values come from small fixed
 //! sets, so clients cannot add series. The exception is `ottla_client_metric`, whose series have a bound.
-//! Names of topics and groups are only in [`ClusterMetrics`].
+//! Names of topics and groups are only in [`ClusterMetrics`]. Links and pipelines, whose number is bounded, have theirs.
 //!
 //! # Adding a metric
 //!
@@ -29,6 +29,7 @@ mod memory;
 mod merge;
 mod monitor;
 mod object_store;
+mod pipelines;
 mod process;
 mod produce;
 mod raft;
@@ -58,6 +59,7 @@ pub use memory::MemoryMetrics;
 pub use merge::MergeMetrics;
 pub use monitor::MonitorMetrics;
 pub use object_store::ObjectStoreMetrics;
+pub use pipelines::PipelineMetrics;
 pub use produce::ProduceMetrics;
 pub use raft::RaftMetrics;
 pub use rpc::RpcMetrics;
@@ -116,6 +118,7 @@ struct PrivateMetrics {
     http: HttpMetrics,
     inline: InlineMetrics,
     jobs: JobMetrics,
+    pipelines: PipelineMetrics,
     security: SecurityMetrics,
     monitor: MonitorMetrics,
     share: ShareMetrics,
@@ -146,6 +149,7 @@ impl Metrics {
                 http: HttpMetrics::register(&registry),
                 inline: InlineMetrics::register(&registry),
                 jobs: JobMetrics::register(&registry),
+                pipelines: PipelineMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
                 monitor: MonitorMetrics::register(&registry),
                 share: ShareMetrics::register(&registry),
@@ -168,6 +172,11 @@ impl Metrics {
     /// Background jobs.
     pub fn jobs(&self) -> &JobMetrics {
         &self.rest.jobs
+    }
+
+    /// Pipelines.
+    pub fn pipelines(&self) -> &PipelineMetrics {
+        &self.rest.pipelines
     }
 
     /// The inline route.
@@ -207,6 +216,7 @@ impl Metrics {
             ProduceMetrics::inventory(),
             InlineMetrics::inventory(),
             JobMetrics::inventory(),
+            PipelineMetrics::inventory(),
             ShareMetrics::inventory(),
             FetchMetrics::inventory(),
             ObjectStoreMetrics::inventory(),

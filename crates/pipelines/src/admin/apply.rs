@@ -1,0 +1,232 @@
+//! The creation and the update of a pipeline: its topics, then its documents, then its job. A repetition completes one
+//! that was interrupted.
+
+use ottla_control_api::JobStatus;
+use ottla_format::command::WorkOwner;
+use ottla_model::{AclOperation, ResourceType};
+use ottla_service::owned::{OwnedChange, OwnedOutcome, OwnedVersion};
+use ottla_service::{Caller, OwnedJobChange};
+
+use super::{Pipelines, change_job, give_up, take_over, topics};
+use crate::definition::{PipelineDefinition, PipelineStart};
+use crate::engine::CLIENT_ID;
+use crate::error::{PipelineError, PipelineResult};
+use crate::limits::{STAGE_NAMES_MAX, VERSIONS_MAX};
+use crate::log::PipelineAccess;
+use crate::names::PIPELINE_KIND;
+use crate::reports::{AppliedPipeline, PipelineChange};
+use crate::stored::{
+    self, PROGRESS_KEY, PipelineDocuments, PipelineProgress, TopicPositions, WRITER_KEY,
+    version_key,
+};
+
+impl Pipelines {
+    /// Creates a pipeline, or gives it a new version for the instances that start afterwards. The caller becomes its
+    /// owner, unless the definition is the same and the present owner can run it.
+    ///
+    /// With `validate_only` nothing changes, and the source and the topics of outputs need not exist yet.
+    pub async fn apply(
+        &self,
+        caller: &Caller,
+        definition: &PipelineDefinition,
+        validate_only: bool,
+    ) -> Result<AppliedPipeline, PipelineError> {
+        definition.check()?;
+        let access = self.access(caller, &definition.name)?;
+        let id = access.names.transactional_id();
+        let present = PipelineDocuments::decode(&access.read_owned("").await?)?;
+        let job = self.service.owned_job(caller, PIPELINE_KIND, &id).await?;
+        let owner = job.as_ref().and_then(|job| job.entry.definition.owner.as_ref());
+        let has_owner = owner.is_some_and(|owner| can_run(access, owner, definition));
+        let missing = topics::missing(access, definition, present.as_ref()).await?;
+        let planned = match &present {
+            None => AppliedPipeline { change: PipelineChange::Created, version: 1 },
+            Some(documents) if documents.present().definition != *definition => {
+                let version = updated(documents, definition)?.version;
+                AppliedPipeline { change: PipelineChange::Updated, version }
+            }
+            Some(documents) => {
+                let is_whole = has_owner && missing.is_empty();
+                let change =
+                    if is_whole { PipelineChange::Unchanged } else { PipelineChange::Repaired };
+                AppliedPipeline { change, version: documents.progress.version }
+            }
+        };
+        if planned.change == PipelineChange::Unchanged {
+            return Ok(planned);
+        }
+        check_rights(access, definition)?;
+        if job.is_none() {
+            self.service.check_owned_job_room(caller, PIPELINE_KIND).await?;
+        }
+        if validate_only {
+            return Ok(planned);
+        }
+        check_foreign_topics(access, definition).await?;
+        Box::pin(topics::prepare(access, definition, missing)).await?;
+        let is_own = has_owner && owner.is_some_and(|owner| owner.principal == caller.principal);
+        if present.is_none() {
+            Box::pin(create(access, definition)).await?;
+            // The job of deleted documents may be about to delete itself.
+            change_job(access, OwnedJobChange::Delete).await?;
+            change_job(access, OwnedJobChange::Create).await?;
+            return Ok(planned);
+        }
+        // First, so that the new version never runs with the rights of another user.
+        if !is_own {
+            Box::pin(become_owner(access, job.as_ref())).await?;
+        }
+        match planned.change {
+            PipelineChange::Updated => Box::pin(update(access, definition)).await,
+            _ => Ok(planned),
+        }
+    }
+}
+
+fn can_run(access: PipelineAccess<'_>, owner: &WorkOwner, definition: &PipelineDefinition) -> bool {
+    let owner = access.service.caller_for(owner, CLIENT_ID);
+    owner.is_ok_and(|caller| {
+        check_rights(PipelineAccess { caller: &caller, ..access }, definition).is_ok()
+    })
+}
+
+/// Checks that the caller has the rights of an engine.
+fn check_rights(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> PipelineResult<()> {
+    use AclOperation::{Read, Write};
+    use ResourceType::{Group, Topic, TransactionalId};
+    let names = access.names;
+    let require = |operation, kind, name: &str| topics::require(access, operation, kind, name);
+    require(Write, TransactionalId, &names.transactional_id())?;
+    require(Read, Topic, &definition.source)?;
+    require(Read, Topic, &names.state_topic())?;
+    require(Write, Topic, &names.state_topic())?;
+    require(Write, Topic, &names.history_topic())?;
+    for stage in &definition.stages {
+        require(Write, Topic, &names.task_topic(&stage.name))?;
+        require(Read, Topic, &names.result_topic(&stage.name))?;
+        require(Read, Group, &names.consumer_group(&stage.name))?;
+        require(Read, Group, &names.share_group(&stage.name))?;
+        for topic in stage.outputs.iter().filter_map(|output| output.topic_name(names, &stage.name))
+        {
+            require(Write, Topic, &topic)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the source and the named topics of outputs exist.
+async fn check_foreign_topics(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+) -> PipelineResult<()> {
+    let missing = |path: &str, topic: &str| {
+        PipelineError::invalid(format!("{path}: {}", access.missing(topic)))
+    };
+    let source = access.find_topic(&definition.source).await?;
+    if ottla_service::is_internal(&*source.ok_or_else(|| missing("source", &definition.source))?) {
+        return Err(PipelineError::invalid(
+            "source: the records of an internal topic cannot be held",
+        ));
+    }
+    for (position, stage) in definition.stages.iter().enumerate() {
+        for (index, output) in stage.outputs.iter().enumerate() {
+            let Some(name) = &output.topic else { continue };
+            let path = format!("stages[{position}].outputs[{index}].topic");
+            let topic = access.find_topic(name).await?.ok_or_else(|| missing(&path, name))?;
+            if ottla_service::is_internal(&topic) {
+                return Err(PipelineError::invalid(format!("{path}: {name} is an internal topic")));
+            }
+            access.target(&topic).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The progress after an update.
+fn updated(
+    documents: &PipelineDocuments,
+    definition: &PipelineDefinition,
+) -> PipelineResult<PipelineProgress> {
+    let source = &documents.present().definition.source;
+    if *source != definition.source {
+        let message = format!(
+            "source: it cannot change from {source}: delete the pipeline, or choose another name"
+        );
+        return Err(PipelineError::invalid(message));
+    }
+    let mut progress = documents.progress.clone();
+    progress.add_version(definition);
+    progress.remove_unused_versions();
+    if progress.versions.len() > VERSIONS_MAX {
+        return Err(PipelineError::conflict(format!(
+            "instances still have {VERSIONS_MAX} versions: wait for the running ones, and retry or discard the failed ones"
+        )));
+    }
+    if progress.stages.len() > STAGE_NAMES_MAX {
+        return Err(PipelineError::conflict(format!(
+            "stages: its versions would have had more than {STAGE_NAMES_MAX} names of stages: use an earlier name"
+        )));
+    }
+    Ok(progress)
+}
+
+async fn create(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> PipelineResult<()> {
+    let (source, bounds) = access.bounds(&definition.source).await?;
+    let offsets = bounds.iter().map(|bounds| match definition.start {
+        PipelineStart::Earliest => bounds.log_start.0,
+        PipelineStart::Latest => bounds.last_stable.0,
+    });
+    let positions = TopicPositions { topic: source.id, offsets: offsets.collect() };
+    let mut progress = PipelineProgress::new(topics::unused_state(access).await?, positions);
+    progress.add_version(definition);
+    let change = OwnedChange::new(PIPELINE_KIND, OwnedVersion::NONE)
+        .put(PROGRESS_KEY, stored::encode(&progress))
+        .put(&version_key(progress.version), definition.encode());
+    let id = access.names.transactional_id();
+    match access.service.change_owned(access.caller, &id, &change).await? {
+        OwnedOutcome::Applied(_) => Ok(()),
+        OwnedOutcome::Conflict => {
+            Err(PipelineError::conflict("another request has created the pipeline: apply it again"))
+        }
+    }
+}
+
+async fn update(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+) -> PipelineResult<AppliedPipeline> {
+    let (mut writer, documents) = take_over(access).await?;
+    let progress = match updated(&documents, definition) {
+        Ok(progress) => progress,
+        Err(error) => return Err(give_up(writer, error).await),
+    };
+    let mut change = writer
+        .next_change()
+        .remove(WRITER_KEY)
+        .put(PROGRESS_KEY, stored::encode(&progress))
+        .put(&version_key(progress.version), definition.encode());
+    for unused in
+        documents.versions.keys().filter(|version| !progress.versions.contains_key(version))
+    {
+        change = change.remove(&version_key(*unused));
+    }
+    match writer.change(change).await {
+        Ok(()) => {
+            Ok(AppliedPipeline { change: PipelineChange::Updated, version: progress.version })
+        }
+        Err(error) => Err(give_up(writer, error).await),
+    }
+}
+
+/// Replaces the job, whose owner cannot change. A paused pipeline stays so.
+async fn become_owner(access: PipelineAccess<'_>, job: Option<&JobStatus>) -> PipelineResult<()> {
+    // The new engine waits for this writer, so it commits nothing before a pause.
+    let (mut writer, _) = take_over(access).await?;
+    let pause = job.filter(|job| job.entry.is_paused).map(|_| OwnedJobChange::SetPaused(true));
+    for change in [OwnedJobChange::Delete, OwnedJobChange::Create].into_iter().chain(pause) {
+        if let Err(error) = change_job(access, change).await {
+            return Err(give_up(writer, error).await);
+        }
+    }
+    writer.change(writer.next_change().remove(WRITER_KEY)).await
+}

@@ -1,0 +1,292 @@
+//! The topics and the groups that belong to a pipeline.
+
+use std::time::Duration;
+
+use ottla_control_api::ShareConfigs;
+use ottla_control_api::topic_configs::HOLD_MAX;
+use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
+use ottla_service::records::{CommittedOffset, is_transient};
+use ottla_service::{
+    CommitAuthor, ConfigEdit, ConfigResource, EditKind, NewPartitions, NewTopic, OtherConfigs,
+    PartitionsOf, ResourceKind, ServiceErrorKind, TopicChangeOptions, TopicDeletion,
+};
+use tokio::time::Instant;
+
+use crate::definition::PipelineDefinition;
+use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
+use crate::limits::{READ_PAUSE, RECORD_BYTES_MAX, REQUEST_TIMEOUT};
+use crate::log::PipelineAccess;
+use crate::stored::{PipelineDocuments, STATE_PARTITIONS};
+
+type TopicConfigs = &'static [(&'static str, &'static str)];
+
+/// Most records are replaced within seconds, so it is compacted often. A scan must end before its tombstones go.
+const STATE_CONFIGS: TopicConfigs = &[
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "600000"),
+    ("segment.bytes", "268435456"),
+    ("delete.retention.ms", "3600000"),
+];
+
+/// The engine's hold keeps unread results for a century.
+const RESULT_CONFIGS: TopicConfigs =
+    &[("cleanup.policy", "delete"), ("retention.ms", "3600000"), (HOLD_MAX, "3153600000000")];
+
+/// Tasks, outputs and the history have the cluster's retention.
+const OTHER_CONFIGS: TopicConfigs = &[("cleanup.policy", "delete")];
+
+/// The configs of a share group with which it gets each committed task.
+const QUEUE_CONFIGS: TopicConfigs =
+    &[(ShareConfigs::OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
+
+/// A topic of a pipeline that does not exist, or has too few partitions.
+pub(super) struct OwnTopic {
+    name: String,
+    partitions: i32,
+    configs: TopicConfigs,
+    /// The stage whose tasks it has.
+    stage: Option<String>,
+    exists: bool,
+}
+
+/// Checks a right, and names it in the error.
+pub(super) fn require(
+    access: PipelineAccess<'_>,
+    operation: AclOperation,
+    kind: ResourceType,
+    name: &str,
+) -> PipelineResult<()> {
+    access.service.access(access.caller).require(operation, kind, name).map_err(|denial| {
+        PipelineError {
+            kind: PipelineErrorKind::Service(denial),
+            message: format!("this needs {operation} on {kind} {name}"),
+        }
+    })
+}
+
+/// The topics that a definition and the stored versions lack.
+pub(super) async fn missing(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+    stored: Option<&PipelineDocuments>,
+) -> PipelineResult<Vec<OwnTopic>> {
+    let names = access.names;
+    let topic = |name, partitions, configs| OwnTopic {
+        name,
+        partitions,
+        configs,
+        stage: None,
+        exists: false,
+    };
+    let mut topics = vec![
+        topic(names.state_topic(), STATE_PARTITIONS, STATE_CONFIGS),
+        topic(names.history_topic(), 1, OTHER_CONFIGS),
+    ];
+    let earlier = stored.into_iter().flat_map(|documents| documents.versions.values());
+    for stage in
+        definition.stages.iter().chain(earlier.flat_map(|version| &version.definition.stages))
+    {
+        let tasks =
+            topic(names.task_topic(&stage.name), stage.partitions.cast_signed(), OTHER_CONFIGS);
+        topics.push(OwnTopic { stage: Some(stage.name.clone()), ..tasks });
+        topics.push(topic(names.result_topic(&stage.name), 1, RESULT_CONFIGS));
+        for output in stage.outputs.iter().filter(|output| output.topic.is_none()) {
+            topics.extend(
+                output.topic_name(names, &stage.name).map(|name| topic(name, 1, OTHER_CONFIGS)),
+            );
+        }
+    }
+    topics.sort_by(|first, second| first.name.cmp(&second.name));
+    topics.dedup_by(|later, first| later.name == first.name);
+    let all: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let found = access.find_topics(&all).await?;
+    let lacking = topics.into_iter().zip(found).filter_map(|(topic, found)| {
+        let is_short = found.as_ref().is_none_or(|found| found.partitions < topic.partitions);
+        is_short.then_some(OwnTopic { exists: found.is_some(), ..topic })
+    });
+    Ok(lacking.collect())
+}
+
+/// Creates and grows topics, and lets the groups of each stage begin with its first task.
+pub(super) async fn prepare(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+    topics: Vec<OwnTopic>,
+) -> PipelineResult<()> {
+    let PipelineAccess { service, caller, names } = access;
+    let options = TopicChangeOptions::default();
+    let bytes_max = RECORD_BYTES_MAX.to_string();
+    let (short, absent): (Vec<&OwnTopic>, Vec<&OwnTopic>) =
+        topics.iter().partition(|topic| topic.exists);
+    let mut new_topics = Vec::new();
+    for topic in &absent {
+        let mut configs = vec![("max.message.bytes", Some(bytes_max.as_str()))];
+        configs.extend(topic.configs.iter().map(|(name, value)| (*name, Some(*value))));
+        let partitions = Some(topic.partitions);
+        new_topics.push(NewTopic {
+            name: &topic.name,
+            partitions,
+            replication_factor: None,
+            assignments: Vec::new(),
+            configs,
+        });
+    }
+    for (index, created) in service.create_topics(caller, new_topics, options).await {
+        if let Some(error) =
+            created.err().filter(|error| error.kind != ServiceErrorKind::TopicExists)
+        {
+            return Err(PipelineError::during(
+                &format!("create the topic {}", absent[index].name),
+                error,
+            ));
+        }
+    }
+    let grown = short.iter().map(|topic| NewPartitions {
+        name: &topic.name,
+        count: topic.partitions,
+        assignments: None,
+    });
+    for (index, added) in service.add_partitions(caller, grown.collect(), options).await {
+        added.map_err(|error| {
+            PipelineError::during(&format!("add partitions to {}", short[index].name), error)
+        })?;
+    }
+    let mut stages: Vec<&str> = definition.stages.iter().map(|stage| stage.name.as_str()).collect();
+    stages.extend(topics.iter().filter_map(|topic| topic.stage.as_deref()));
+    stages.sort_unstable();
+    stages.dedup();
+    let queues: Vec<String> = stages.iter().map(|stage| names.share_group(stage)).collect();
+    configure_queues(access, &queues, EditKind::SET).await?;
+    for stage in stages {
+        Box::pin(start_consumers(access, stage)).await?;
+    }
+    Ok(())
+}
+
+async fn configure_queues(
+    access: PipelineAccess<'_>,
+    groups: &[String],
+    kind: EditKind,
+) -> PipelineResult<()> {
+    let mut changes = Vec::new();
+    for name in groups {
+        let edits = QUEUE_CONFIGS.iter().map(|&(name, value)| ConfigEdit {
+            name,
+            kind,
+            value: Some(value),
+        });
+        changes.push((ConfigResource { kind: ResourceKind::GROUP, name }, edits.collect()));
+    }
+    let results =
+        Box::pin(access.service.alter_configs(access.caller, changes, OtherConfigs::Kept, false))
+            .await;
+    for (group, result) in groups.iter().zip(results) {
+        result.map_err(|error| {
+            PipelineError::during(&format!("configure the group {group}"), error)
+        })?;
+    }
+    Ok(())
+}
+
+/// Commits the offset 0 in the partitions that have no tasks yet, because consumers begin at the end by default.
+async fn start_consumers(access: PipelineAccess<'_>, stage: &str) -> PipelineResult<()> {
+    let topic = access.names.task_topic(stage);
+    let group = access.names.consumer_group(stage);
+    let (_, bounds) = access.bounds(&topic).await?;
+    let empty = (0..).zip(bounds).filter(|(_, bounds)| bounds.high_watermark == Offset::ZERO);
+    let first = CommittedOffset { offset: Offset::ZERO, leader_epoch: -1, metadata: "".into() };
+    let offsets = PartitionsOf::new(topic, empty.map(|(partition, _)| (partition, first.clone())));
+    let author = CommitAuthor {
+        member_id: "".into(),
+        instance_id: None,
+        generation: -1,
+        supports_group_id_not_found: true,
+        transaction: None,
+    };
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    while !offsets.partitions.is_empty() {
+        let groups = access.service.groups(access.caller);
+        let results = groups
+            .commit_offsets(group.as_str().into(), author.clone(), vec![offsets.clone()])
+            .await;
+        let mut results = results.into_iter().flat_map(|topic| topic.partitions);
+        match results.find_map(|(_, result)| result.err()) {
+            Some(kind) if is_transient(kind) && Instant::now() < deadline => {}
+            // The group has members. A task that they skip is repeated after its time-out.
+            None => break,
+            Some(kind @ ServiceErrorKind::Group(_)) if !is_transient(kind) => break,
+            Some(kind) => {
+                return Err(PipelineError::during(&format!("set the offsets of {group}"), kind));
+            }
+        }
+        ottla_env::delay(READ_PAUSE).await;
+    }
+    Ok(())
+}
+
+/// The id of the state topic, for a new pipeline.
+pub(super) async fn unused_state(access: PipelineAccess<'_>) -> PipelineResult<TopicId> {
+    let name = access.names.state_topic();
+    let (topic, bounds) = access.bounds(&name).await?;
+    let is_empty = bounds.iter().all(|bounds| bounds.high_watermark == Offset::ZERO);
+    let is_lasting = topic.settings.keys_required && !topic.settings.is_deletable;
+    if is_empty && is_lasting && bounds.len() >= STATE_PARTITIONS as usize {
+        return Ok(topic.id);
+    }
+    Err(PipelineError::conflict(format!(
+        "the topic {name} has records or configs from another use: delete it, or choose another name"
+    )))
+}
+
+/// The topics that end with a pipeline. The state is first: without it, no engine can continue.
+fn deleted_topics(access: PipelineAccess<'_>, documents: &PipelineDocuments) -> Vec<String> {
+    let names = access.names;
+    let stages = documents.progress.stages.iter();
+    let of_stages =
+        stages.flat_map(|stage| [names.task_topic(&stage.name), names.result_topic(&stage.name)]);
+    [names.state_topic(), names.history_topic()].into_iter().chain(of_stages).collect()
+}
+
+pub(super) fn check_deletable(
+    access: PipelineAccess<'_>,
+    documents: &PipelineDocuments,
+) -> PipelineResult<()> {
+    if access.service.access(access.caller).quiet().namespace(AclOperation::Delete).is_ok() {
+        return Ok(());
+    }
+    let topics = deleted_topics(access, documents);
+    topics
+        .iter()
+        .try_for_each(|name| require(access, AclOperation::Delete, ResourceType::Topic, name))
+}
+
+/// Deletes those topics, and the groups as far as they have no members and the caller may.
+pub(super) async fn delete(
+    access: PipelineAccess<'_>,
+    documents: &PipelineDocuments,
+) -> PipelineResult<()> {
+    let PipelineAccess { service, caller, names } = access;
+    let topics = deleted_topics(access, documents);
+    let deletions = topics.iter().map(|name| TopicDeletion { name: Some(name), id: TopicId::ZERO });
+    for (index, deleted) in
+        Box::pin(service.delete_topics(caller, deletions.collect(), Duration::ZERO)).await
+    {
+        if let Some(error) =
+            deleted.err().filter(|error| error.kind != ServiceErrorKind::UnknownTopic)
+        {
+            return Err(PipelineError::during(
+                &format!("delete the topic {}", topics[index]),
+                error,
+            ));
+        }
+    }
+    let stages = || documents.progress.stages.iter().map(|stage| stage.name.as_str());
+    let queues: Vec<String> = stages().map(|stage| names.share_group(stage)).collect();
+    let groups = stages().map(|stage| names.consumer_group(stage)).chain(queues.clone());
+    let groups = groups.map(|group| group.as_str().into()).collect();
+    Box::pin(service.groups(caller).delete_groups(groups)).await;
+    if let Err(error) = configure_queues(access, &queues, EditKind::DELETE).await {
+        tracing::debug!(%error, "the groups of a deleted pipeline keep their configs");
+    }
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! The topics of a session.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_model::{AclOperation, ResourceType, TopicId};
+use ottla_service::{ClientTopic, ServiceErrorKind};
+
+use crate::error::{PipelineError, PipelineResult};
+use crate::judge::{HISTORY_TARGET, STATE_TARGET, TargetTopics};
+use crate::log::PipelineAccess;
+use crate::stored::PipelineDocuments;
+
+/// A topic that an engine reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct InputTopic {
+    pub name: String,
+    /// The id of the topic, also behind an alias.
+    pub stored_id: TopicId,
+    /// The id that the engine sees.
+    pub id: TopicId,
+    pub partitions: i32,
+}
+
+/// All topics of the stored versions, with the rights on them checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct EngineLayout {
+    /// Or the reason why it cannot be read. Running instances continue without it.
+    pub source: Result<InputTopic, String>,
+    /// By slot.
+    pub results: BTreeMap<usize, InputTopic>,
+    pub targets: TargetTopics,
+}
+
+impl EngineLayout {
+    pub async fn find(
+        access: PipelineAccess<'_>,
+        documents: &PipelineDocuments,
+    ) -> PipelineResult<Self> {
+        let names = access.names;
+        let mut written = vec![names.state_topic(), names.history_topic()];
+        const { assert!(STATE_TARGET == 0 && HISTORY_TARGET == 1) };
+        let mut position_of = |name: String| {
+            written.iter().position(|known| *known == name).unwrap_or_else(|| {
+                written.push(name);
+                written.len() - 1
+            })
+        };
+        let mut targets = TargetTopics::default();
+        let mut slots = BTreeSet::new();
+        for (number, version) in &documents.versions {
+            let mut of_version = Vec::new();
+            for (stage, slot) in version.definition.stages.iter().zip(&version.slots) {
+                slots.insert(*slot);
+                targets.tasks.insert(*slot, position_of(names.task_topic(&stage.name)));
+                let topics =
+                    stage.outputs.iter().map(|output| output.topic_name(names, &stage.name));
+                of_version.push(topics.map(|topic| topic.map(&mut position_of)).collect());
+            }
+            targets.outputs.insert(*number, of_version);
+        }
+        let read: Vec<String> = slots
+            .iter()
+            .map(|slot| names.result_topic(&documents.progress.stages[*slot].name))
+            .collect();
+        let all: Vec<&str> = written.iter().chain(&read).map(String::as_str).collect();
+        let mut found = access.find_topics(&all).await?.into_iter();
+        for name in &written {
+            let topic = found.next().flatten().ok_or_else(|| access.missing(name))?;
+            targets.topics.push(access.target(&topic).await?);
+        }
+        let mut results = BTreeMap::new();
+        for (slot, name) in slots.into_iter().zip(&read) {
+            results.insert(slot, readable(access, name, found.next().flatten())?);
+        }
+        let name = &documents.present().definition.source;
+        let source = access.find_topic(name).await.and_then(|topic| readable(access, name, topic));
+        Ok(Self { source: source.map_err(|error| error.message), results, targets })
+    }
+}
+
+fn readable(
+    access: PipelineAccess<'_>,
+    name: &str,
+    topic: Option<ClientTopic>,
+) -> PipelineResult<InputTopic> {
+    let topic = topic.ok_or_else(|| access.missing(name))?;
+    if !access.service.permits(access.caller, AclOperation::Read, ResourceType::Topic, name) {
+        return Err(PipelineError::during(
+            &format!("read the topic {name}"),
+            ServiceErrorKind::TopicDenied,
+        ));
+    }
+    Ok(InputTopic {
+        name: name.to_owned(),
+        stored_id: topic.id,
+        id: topic.client_id(),
+        partitions: topic.partitions,
+    })
+}

@@ -1,0 +1,130 @@
+//! The job of a pipeline. One step is one *session*: it takes the transactional id over, loads the running instances, and
+//! works until something fails or changes.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `session` | the loop of fetches, decisions and commits |
+//! | `inputs` | the fetched records of the source and of the result topics |
+//! | `watch` | beside that loop: the lease, the topics, the groups of the workers, and the checkpoint |
+//! | `layout` | the topics of a session. A change of one ends the session |
+
+mod inputs;
+mod layout;
+mod session;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
+use ottla_model::NamespaceName;
+use ottla_service::Service;
+
+use self::layout::EngineLayout;
+use self::session::EngineSession;
+use self::watch::{EngineBoard, EngineWatch};
+use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
+use crate::judge::ResultPlace;
+use crate::limits::JOB_INTERVAL;
+use crate::log::{PipelineAccess, PipelineWriter};
+use crate::names::{PIPELINE_KIND, PipelineNames};
+use crate::stored::WriterMark;
+
+/// The client id of engines, for quotas.
+pub(crate) const CLIENT_ID: &str = "ottla-pipeline";
+
+/// The job of pipelines, on a node with a broker.
+pub fn pipeline_job(service: Weak<Service>) -> JobKind {
+    let terms = JobTerms {
+        back_off_max: Duration::from_secs(5),
+        ..JobTerms::new(PIPELINE_KIND, JOB_INTERVAL)
+    };
+    let memory = Arc::<AtomicUsize>::default();
+    JobKind::new(terms, move |progress| PipelineJob {
+        service: Weak::clone(&service),
+        lasting: LastingParts { progress, memory: Arc::clone(&memory), rejected: BTreeMap::new() },
+    })
+}
+
+struct PipelineJob {
+    service: Weak<Service>,
+    lasting: LastingParts,
+}
+
+/// The parts that outlast a session.
+struct LastingParts {
+    progress: JobProgress,
+    /// The bytes that all engines of this process keep.
+    memory: Arc<AtomicUsize>,
+    /// The results with an output that its topic has rejected, each with the reason.
+    rejected: BTreeMap<ResultPlace, String>,
+}
+
+#[async_trait]
+impl Job for PipelineJob {
+    fn stand_by(&mut self) {
+        self.lasting.rejected.clear();
+    }
+
+    async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
+        let Some(service) = self.service.upgrade() else { return Ok(JobStep::Idle) };
+        let definition = run.definition().expect("a pipeline is a stored job").clone();
+        let names = PipelineNames::of_transactional_id(NamespaceName::split(&definition.name).1);
+        let (Some(names), Some(owner)) = (names, &definition.owner) else {
+            return Err(JobError::BadInput("the job is not that of a pipeline".to_owned()));
+        };
+        let caller = service
+            .caller_for(owner, CLIENT_ID)
+            .map_err(|error| JobError::BadInput(error.to_string()))?;
+        let access = PipelineAccess { service: &service, caller: &caller, names };
+        match Box::pin(work(access, run, &mut self.lasting)).await {
+            Ok(()) => Ok(JobStep::Idle),
+            // The runner asks for the lease before the next step, so a replaced engine does not fence its successor.
+            Err(error) if error.is_fenced() => {
+                tracing::info!(job = %definition.name, %error, "the engine of a pipeline was fenced");
+                Ok(JobStep::Idle)
+            }
+            Err(PipelineError { kind: PipelineErrorKind::Service(_), message }) => {
+                Err(JobError::Failed(message))
+            }
+            Err(error) => Err(JobError::BadInput(error.message)),
+        }
+    }
+}
+
+/// One session.
+async fn work(
+    access: PipelineAccess<'_>,
+    run: &mut JobRun,
+    lasting: &mut LastingParts,
+) -> PipelineResult<()> {
+    let mark = WriterMark::Engine(access.service.random().u64());
+    let Some((writer, documents)) = Box::pin(PipelineWriter::take_over(access, mark)).await? else {
+        // An operator has deleted its documents. The next step repeats a deletion that fails.
+        drop(run.delete_job().await);
+        return Ok(());
+    };
+    // A pause ends the lease and then fences the writer. It may have done both just before this takeover.
+    if !run.acquire(run.job()).await.is_ok_and(|answer| answer.lease().is_some()) {
+        return Ok(());
+    }
+    let layout = EngineLayout::find(access, &documents).await?;
+    let board = EngineBoard::default();
+    let watch = EngineWatch {
+        access,
+        board: &board,
+        documents: documents.clone(),
+        layout: layout.clone(),
+        mark,
+    };
+    let mut session =
+        Box::pin(EngineSession::start(access, writer, documents, layout, lasting)).await?;
+    tokio::select! {
+        biased;
+        never = Box::pin(watch.run(run)) => never,
+        ended = Box::pin(session.run(&board)) => ended,
+    }
+}

@@ -1,0 +1,301 @@
+//! The loop of an engine: fetch, decide, write, commit.
+//!
+//! A round takes all that has arrived during the one before, and waits for nothing more. So it costs two sequential
+//! commits of the control plane, whatever its size. A round without a change writes nothing.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_service::ClientTopic;
+use ottla_service::owned::OwnedHold;
+use tokio::time::Instant;
+
+use super::LastingParts;
+use super::inputs::EngineInputs;
+use super::layout::EngineLayout;
+use super::watch::EngineBoard;
+use crate::error::PipelineResult;
+use crate::judge::{
+    JudgeTime, MissingPayload, PipelineJudge, RecoveredInstances, ResultPlace, TargetPartition,
+};
+use crate::limits::{
+    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, PROCESS_INSTANCE_BYTES_MAX,
+    REJECTED_RESULTS_MAX, ROUND_DECISIONS_MAX, ROUND_READS_MAX,
+};
+use crate::log::{LogReader, PipelineAccess, PipelineWriter, WriteFailure};
+use crate::stored::{
+    self, PAYLOAD_PARTITION, PROGRESS_KEY, PipelineDocuments, PipelineProgress, RUNNING_PARTITION,
+    version_key,
+};
+
+pub(super) struct EngineSession<'a> {
+    access: PipelineAccess<'a>,
+    lasting: &'a mut LastingParts,
+    writer: PipelineWriter<'a>,
+    judge: PipelineJudge,
+    inputs: EngineInputs<'a>,
+    state_topic: ClientTopic,
+    payloads: LogReader<'a>,
+    /// The origin of the steady time.
+    began: Instant,
+    committed: PipelineProgress,
+    /// The holds that this session has stored, and when.
+    holds: Option<(Vec<OwnedHold>, Instant)>,
+    /// Its part of the process's count.
+    memory_bytes: usize,
+}
+
+impl Drop for EngineSession<'_> {
+    fn drop(&mut self) {
+        self.lasting.memory.fetch_sub(self.memory_bytes, Ordering::Relaxed);
+    }
+}
+
+impl<'a> EngineSession<'a> {
+    /// Loads the running instances. The takeover has ended the last transaction, so the ends of the topics stand still.
+    pub async fn start(
+        access: PipelineAccess<'a>,
+        writer: PipelineWriter<'a>,
+        documents: PipelineDocuments,
+        layout: EngineLayout,
+        lasting: &'a mut LastingParts,
+    ) -> PipelineResult<Self> {
+        let (state_topic, state) = access.state(&documents).await?;
+        let mut ends = BTreeMap::new();
+        for (partition, bounds) in (0..).zip(&state) {
+            ends.insert(TargetPartition::of_state(partition), bounds.high_watermark.0);
+        }
+        for target in layout.targets.tasks.values().copied() {
+            let (_, tasks) = access.bounds(&layout.targets.topics[target].name).await?;
+            for (partition, bounds) in (0..).zip(tasks) {
+                ends.insert(TargetPartition { target, partition }, bounds.high_watermark.0);
+            }
+        }
+        let mut payloads = LogReader::new(access);
+        let mut recovered = RecoveredInstances::default();
+        let offsets = documents.progress.floor..state[RUNNING_PARTITION as usize].high_watermark.0;
+        let progress = &lasting.progress;
+        let mut add = |record: crate::messages::LogRecord| {
+            progress.note();
+            recovered.add(&record);
+        };
+        payloads.scan(&state_topic, RUNNING_PARTITION, offsets, &mut add).await?;
+        let committed = documents.progress.clone();
+        let mut judge = PipelineJudge::new(
+            documents,
+            layout.targets.clone(),
+            ends,
+            access.service.random().u64(),
+        );
+        judge.now = JudgeTime { wall: access.service.now().0, steady: 0 };
+        let began = Instant::now();
+        let recover = move || judge.recover(recovered).map(|()| judge);
+        let mut judge = access.service.work_for(access.caller, recover).await?;
+        let inputs = EngineInputs::new(access, layout, &mut judge.documents.progress);
+        Ok(Self {
+            access,
+            lasting,
+            writer,
+            judge,
+            inputs,
+            state_topic,
+            payloads,
+            began,
+            committed,
+            holds: None,
+            memory_bytes: 0,
+        })
+    }
+
+    /// Works until the board asks for the end, or the session has to start again. It leaves no transaction open.
+    pub async fn run(&mut self, board: &EngineBoard) -> PipelineResult<()> {
+        loop {
+            self.lasting.progress.note();
+            self.set_time();
+            if let Some(end) = board.exchange(&mut self.judge, self.inputs.source_error.as_deref())
+            {
+                return end;
+            }
+            let is_memory_short = self.count_memory() > PROCESS_INSTANCE_BYTES_MAX;
+            let has_room = self.judge.has_room(is_memory_short);
+            let has_work = self.judge.has_work(is_memory_short)
+                || self.inputs.has_results()
+                || (has_room && self.inputs.has_source_records());
+            let wait = if has_work { Duration::ZERO } else { self.wait().await };
+            if !self.inputs.fetch(&mut self.judge, has_room, wait).await? {
+                return Ok(());
+            }
+            self.set_time();
+            self.decide(is_memory_short).await?;
+            if let Err(WriteFailure { error, rejected }) = Box::pin(self.commit()).await {
+                self.writer.abort().await;
+                if rejected.is_empty() {
+                    return Err(error);
+                }
+                let room = REJECTED_RESULTS_MAX.saturating_sub(self.lasting.rejected.len());
+                self.lasting.rejected.extend(rejected.into_iter().take(room));
+                return Ok(());
+            }
+        }
+    }
+
+    fn set_time(&mut self) {
+        let steady = self.began.elapsed().as_millis() as i64;
+        self.judge.now = JudgeTime { wall: self.access.service.now().0, steady };
+    }
+
+    /// Updates the count of the process, and returns it.
+    fn count_memory(&mut self) -> usize {
+        let before = std::mem::replace(&mut self.memory_bytes, self.judge.memory_bytes());
+        self.lasting.memory.fetch_add(self.memory_bytes, Ordering::Relaxed);
+        self.lasting.memory.fetch_sub(before, Ordering::Relaxed) - before
+    }
+
+    /// The longest wait of the next fetch.
+    async fn wait(&mut self) -> Duration {
+        let longest = if self.committed.counts.running == 0 { IDLE_WAIT } else { BUSY_WAIT };
+        let Some(due) = self.judge.next_timer() else { return longest };
+        let left = due - self.judge.now.steady;
+        if left > 0 {
+            return longest.min(Duration::from_millis(left.unsigned_abs()));
+        }
+        // After a pause of this process, its view may lack the result that would end the timer.
+        let is_current = self.inputs.is_caught_up() && self.access.service.reach_leader().await;
+        if is_current { Duration::ZERO } else { longest }
+    }
+
+    /// The decisions of one round.
+    async fn decide(&mut self, is_memory_short: bool) -> PipelineResult<()> {
+        let mut reads = 0;
+        let mut decisions = 0;
+        while decisions < ROUND_DECISIONS_MAX && self.judge.has_round_room() {
+            match self.decide_one(is_memory_short) {
+                Ok(false) => break,
+                Ok(true) => {
+                    decisions += 1;
+                    if decisions % DECISIONS_PER_TURN == 0 {
+                        tokio::task::yield_now().await;
+                    }
+                }
+                Err(_) if reads >= ROUND_READS_MAX && decisions > 0 => break,
+                Err(MissingPayload(offset)) => {
+                    reads += 1;
+                    self.load_payloads(offset).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Running instances come before new ones. Returns whether there was anything to decide.
+    fn decide_one(&mut self, is_memory_short: bool) -> Result<bool, MissingPayload> {
+        if self.judge.issue_next()? {
+            return Ok(true);
+        }
+        if let Some(input) = self.inputs.results.iter_mut().find(|input| !input.records.is_empty())
+        {
+            let record = &input.records[0];
+            let slot = input.slot.expect("it has results");
+            let place =
+                ResultPlace { slot, partition: input.position.partition, offset: record.offset };
+            self.judge.judge(
+                place,
+                record,
+                self.lasting.rejected.get(&place).map(String::as_str),
+            )?;
+            input.records.pop_front();
+            return Ok(true);
+        }
+        self.inputs.note_heard();
+        if self.judge.fire_timer(self.inputs.heard_until) {
+            return Ok(true);
+        }
+        if !self.judge.has_room(is_memory_short) {
+            return Ok(false);
+        }
+        if self.judge.admit_queued() {
+            return Ok(true);
+        }
+        let next = self
+            .inputs
+            .source
+            .iter_mut()
+            .find_map(|input| Some((input.position.partition, input.records.pop_front()?)));
+        Ok(next.map(|(partition, record)| self.judge.start(partition, &record)).is_some())
+    }
+
+    /// Reads a payload and its successors, which the next decisions usually need.
+    async fn load_payloads(&mut self, offset: i64) -> PipelineResult<()> {
+        let fetched = self.payloads.read(&self.state_topic, PAYLOAD_PARTITION, offset).await?;
+        for record in fetched.records {
+            if let Some(value) = record.value {
+                // A slice would keep its whole batch in memory.
+                self.judge.payloads.insert(record.offset, Some(Bytes::copy_from_slice(&value)));
+            }
+        }
+        // Without an effect if it was among them.
+        self.judge.payloads.insert(offset, None);
+        Ok(())
+    }
+
+    async fn commit(&mut self) -> Result<(), WriteFailure> {
+        let floor = self.judge.documents.progress.floor;
+        let writes = self.judge.end_round();
+        let documents = &mut self.judge.documents;
+        if writes.records.is_empty() {
+            // Without instances it would move behind the marker of the last commit, which is worth no further one.
+            documents.progress.floor = floor;
+        }
+        self.inputs.store_positions(&mut documents.progress);
+        let mut change = self.writer.next_change();
+        for version in documents.progress.remove_unused_versions() {
+            documents.versions.remove(&version);
+            change = change.remove(&version_key(version));
+        }
+        if self.holds.as_ref().is_none_or(|(_, since)| since.elapsed() >= HOLD_INTERVAL) {
+            let holds = self.inputs.holds(&documents.progress);
+            change.holds = Some(holds)
+                .filter(|holds| self.holds.as_ref().is_none_or(|(held, _)| held != holds));
+        }
+        if writes.records.is_empty()
+            && change.holds.is_none()
+            && documents.progress == self.committed
+        {
+            return Ok(());
+        }
+        let holds = change.holds.clone();
+        let change = change.put(PROGRESS_KEY, stored::encode(&documents.progress));
+        let ends = self.writer.write(&self.judge.targets.topics, &writes).await?;
+        self.writer.commit(change).await?;
+        self.judge.committed(ends);
+        self.committed.clone_from(&self.judge.documents.progress);
+        if let Some(holds) = holds {
+            self.holds = Some((holds, Instant::now()));
+        }
+        let stages = &self.committed.stages;
+        self.lasting
+            .rejected
+            .retain(|place, _| place.offset >= stages[place.slot].results.get(place.partition));
+        self.count_attempts();
+        Ok(())
+    }
+
+    fn count_attempts(&mut self) {
+        let metrics = self.access.service.metrics().pipelines();
+        let attempts = std::mem::take(&mut self.judge.attempts);
+        metrics.commits.inc();
+        for (outcome, count) in [
+            ("completed", attempts.completed),
+            ("error", attempts.errors),
+            ("refused", attempts.refused),
+            ("timed_out", attempts.timed_out),
+            ("ignored", attempts.ignored),
+        ] {
+            if count > 0 {
+                metrics.attempts.with([outcome]).add(count);
+            }
+        }
+    }
+}

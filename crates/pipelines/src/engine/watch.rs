@@ -1,0 +1,205 @@
+//! The looks of an engine at its surroundings. They run beside its loop, so that no round waits for them.
+
+use std::collections::BTreeMap;
+
+use ottla_env::delay;
+use ottla_groups::GroupError;
+use ottla_jobs::JobRun;
+use ottla_service::records::is_transient;
+use ottla_service::{GroupOverview, ServiceErrorKind};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::CLIENT_ID;
+use super::layout::EngineLayout;
+use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
+use crate::judge::{LaneSighting, PipelineJudge, StageSighting, TaskHolder};
+use crate::limits::{HEALTH_INTERVAL, WATCH_INTERVAL};
+use crate::log::PipelineAccess;
+use crate::reports::EngineHealth;
+use crate::stored::{self, PipelineDocuments, TopicPositions, WRITER_KEY, WriterMark};
+
+/// The news that the loop and the watch leave for each other.
+#[derive(Default)]
+pub(super) struct EngineBoard(Mutex<BoardNews>);
+
+#[derive(Default)]
+struct BoardNews {
+    /// For the loop: the result of the session.
+    end: Option<PipelineResult<()>>,
+    /// For the loop, by slot.
+    sightings: BTreeMap<usize, StageSighting>,
+    /// For the watch. The loop renews it once the watch has taken it.
+    snapshot: Option<EngineSnapshot>,
+    is_snapshot_wanted: bool,
+}
+
+/// The state of the judge after a commit.
+struct EngineSnapshot {
+    health: EngineHealth,
+    source: TopicPositions,
+    /// The slots of the stages that have tasks.
+    busy: Vec<usize>,
+}
+
+impl EngineBoard {
+    /// Applies the sightings between two rounds. Returns the result of the session, if it has to end.
+    pub fn exchange(
+        &self,
+        judge: &mut PipelineJudge,
+        source_error: Option<&str>,
+    ) -> Option<PipelineResult<()>> {
+        let mut news = self.0.lock();
+        for (slot, sighting) in std::mem::take(&mut news.sightings) {
+            judge.observe(slot, &sighting);
+        }
+        if std::mem::take(&mut news.is_snapshot_wanted) {
+            let progress = &judge.documents.progress;
+            let stages = judge.stage_health();
+            let busy = stages.iter().filter(|(_, stage)| stage.waiting + stage.working > 0);
+            let busy = busy.map(|(slot, _)| *slot).collect();
+            let health = EngineHealth {
+                counts: progress.counts,
+                source_lag: 0,
+                source_error: source_error.map(str::to_owned),
+                last_loss: progress.last_loss.clone(),
+                stages: stages.into_iter().map(|(_, stage)| stage).collect(),
+            };
+            news.snapshot = Some(EngineSnapshot { health, source: progress.source.clone(), busy });
+        }
+        news.end.take()
+    }
+}
+
+pub(super) struct EngineWatch<'a> {
+    pub access: PipelineAccess<'a>,
+    pub board: &'a EngineBoard,
+    /// As at the start of the session.
+    pub documents: PipelineDocuments,
+    pub layout: EngineLayout,
+    pub mark: WriterMark,
+}
+
+impl EngineWatch<'_> {
+    /// Never returns. It asks the loop to end the session, so that no round is cut off.
+    pub async fn run(&self, run: &mut JobRun) -> PipelineResult<()> {
+        let mut saved_at = None;
+        let end = loop {
+            self.board.0.lock().is_snapshot_wanted = true;
+            delay(WATCH_INTERVAL).await;
+            match self.look(run, &mut saved_at).await {
+                Ok(true) => {}
+                Ok(false) => break Ok(()),
+                Err(PipelineError { kind: PipelineErrorKind::Service(kind), .. })
+                    if is_transient(kind) => {}
+                Err(error) => break Err(error),
+            }
+        };
+        self.board.0.lock().end = Some(end);
+        std::future::pending().await
+    }
+
+    /// Returns whether the session continues.
+    async fn look(&self, run: &mut JobRun, saved_at: &mut Option<Instant>) -> PipelineResult<bool> {
+        let access = self.access;
+        // The commits have their own fence, so the session outlasts a control plane that does not answer.
+        let Ok(answer) = run.acquire(run.job()).await else { return Ok(true) };
+        if answer.lease().is_none() {
+            return Ok(false);
+        }
+        if let Some(owner) = run.definition().and_then(|job| job.owner.as_ref()) {
+            access.service.caller_for(owner, CLIENT_ID)?;
+        }
+        let mark = access.read_owned(WRITER_KEY).await?;
+        if mark.get(WRITER_KEY) != Some(&stored::encode(&self.mark)) {
+            return Ok(false);
+        }
+        // The next session reports a topic that is missing or denied, if its versions still need that.
+        if Box::pin(EngineLayout::find(access, &self.documents)).await.ok().as_ref()
+            != Some(&self.layout)
+        {
+            return Ok(false);
+        }
+        let Some(snapshot) = self.board.0.lock().snapshot.take() else { return Ok(true) };
+        for slot in self.layout.results.keys().copied() {
+            let sighting = match snapshot.busy.contains(&slot) {
+                true => self.sighting(&self.documents.progress.stages[slot].name).await?,
+                false => StageSighting::default(),
+            };
+            self.board.0.lock().sightings.insert(slot, sighting);
+        }
+        if saved_at.is_none_or(|time| time.elapsed() >= HEALTH_INTERVAL) {
+            let health = EngineHealth {
+                source_lag: self.source_lag(&snapshot.source).await,
+                ..snapshot.health
+            };
+            let json = serde_json::to_vec(&health).expect("it has only texts and numbers");
+            // The first one also removes the failure of an earlier session.
+            if (saved_at.is_none() || json != run.checkpoint())
+                && run.save(json.into()).await.is_ok()
+            {
+                *saved_at = Some(Instant::now());
+            }
+        }
+        Ok(true)
+    }
+
+    async fn source_lag(&self, positions: &TopicPositions) -> u64 {
+        let source = self.access.bounds(&self.documents.present().definition.source).await;
+        source.map_or(0, |(topic, bounds)| positions.lag(topic.id, &bounds))
+    }
+
+    async fn sighting(&self, stage: &str) -> PipelineResult<StageSighting> {
+        let PipelineAccess { service, caller, names } = self.access;
+        let topic = names.task_topic(stage);
+        let (_, bounds) = self.access.bounds(&topic).await?;
+        let lanes = bounds.iter().map(|bounds| LaneSighting {
+            log_start: bounds.log_start.0,
+            ..LaneSighting::default()
+        });
+        let mut sighting = StageSighting { members: 0, lanes: lanes.collect() };
+        for group in [names.consumer_group(stage), names.share_group(stage)] {
+            match Box::pin(service.group_overview(caller, group.as_str().into())).await {
+                Ok(overview) => add_group(&mut sighting, &topic, &overview),
+                Err(error) if error.kind == ServiceErrorKind::Group(GroupError::GroupNotFound) => {}
+                Err(error) => {
+                    return Err(PipelineError::during(
+                        &format!("describe the group {group}"),
+                        error,
+                    ));
+                }
+            }
+        }
+        Ok(sighting)
+    }
+}
+
+fn add_group(sighting: &mut StageSighting, topic: &str, group: &GroupOverview) {
+    let is_shared = group.protocol == "share";
+    for member in &group.members {
+        sighting.members += 1;
+        let partitions = member.assignment.get(topic).filter(|_| !is_shared);
+        for partition in partitions.into_iter().flatten() {
+            if let Some(lane) =
+                usize::try_from(*partition).ok().and_then(|index| sighting.lanes.get_mut(index))
+            {
+                lane.holder = Some(TaskHolder::Member(member.member.member_id.clone()));
+            }
+        }
+    }
+    for (_, offset) in group.offsets.iter().filter(|(name, _)| name.as_str() == topic) {
+        let Some(lane) = sighting.lanes.get_mut(offset.partition.index.0 as usize) else {
+            continue;
+        };
+        // The offset 0 of the consumer group is the pipeline's own.
+        if is_shared || offset.committed.0 > 0 {
+            lane.passed = lane.passed.max(Some(offset.committed.0));
+        }
+        let locks = group.deliveries.iter().find(|delivery| delivery.partition == offset.partition);
+        if let Some(locks) = locks.filter(|locks| locks.acquired > 0) {
+            // Records are delivered in order, so at least these have been.
+            let below = locks.start.0.saturating_add_unsigned(locks.acquired);
+            lane.holder = Some(TaskHolder::Locks(below));
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The state of a new judge, from the records of the running partition.
+//!
+//! Back-offs continue. Time-outs begin anew, so the time without an engine costs no attempt.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+
+use super::memory::{PayloadCache, RunningInstances, TaskRef, TaskTimers};
+use super::workers::StageTasks;
+use super::{
+    AttemptCounts, JudgeTime, PipelineJudge, ReadyTask, RoundWrites, TargetPartition, TargetTopics,
+};
+use crate::error::{PipelineError, PipelineResult};
+use crate::messages::LogRecord;
+use crate::stored::{self, InstanceKey, InstanceRecord, PipelineDocuments, StagePhase};
+
+/// The last record of each instance so far.
+#[derive(Default)]
+pub(crate) struct RecoveredInstances(RunningInstances);
+
+impl RecoveredInstances {
+    pub fn add(&mut self, record: &LogRecord) {
+        if let Some(key) = record.key.as_deref().and_then(InstanceKey::decode) {
+            // A slice would keep its whole batch in memory.
+            self.0.note_written(
+                key,
+                record.offset,
+                record.value.as_deref().map(Bytes::copy_from_slice),
+            );
+        }
+    }
+}
+
+impl PipelineJudge {
+    /// A judge without instances. `ends` are those of the state topic and of the task topics.
+    pub fn new(
+        mut documents: PipelineDocuments,
+        targets: TargetTopics,
+        ends: BTreeMap<TargetPartition, i64>,
+        nonce: u64,
+    ) -> Self {
+        let progress = &mut documents.progress;
+        progress.counts.running = 0;
+        progress.counts.queued = 0;
+        let mut stages = Vec::new();
+        for (slot, stage) in progress.stages.iter_mut().enumerate() {
+            stage.issued = 0;
+            stage.retrying = 0;
+            let topic = targets.tasks.get(&slot).map(|target| &targets.topics[*target]);
+            let tasks = topic.map(|topic| StageTasks::new(slot, topic.tag(), topic.partitions));
+            stages.push(tasks.unwrap_or_default());
+        }
+        Self {
+            documents,
+            targets,
+            now: JudgeTime::default(),
+            payloads: PayloadCache::default(),
+            attempts: AttemptCounts::default(),
+            instances: RunningInstances::default(),
+            stages,
+            timers: TaskTimers::default(),
+            ready: VecDeque::new(),
+            queued: VecDeque::new(),
+            writes: RoundWrites::after(ends),
+            nonce,
+        }
+    }
+
+    /// Continues with the instances of an earlier judge.
+    pub fn recover(
+        &mut self,
+        RecoveredInstances(instances): RecoveredInstances,
+    ) -> PipelineResult<()> {
+        for (key, value) in instances.in_order() {
+            self.recover_instance(key, &stored::decode(value, "instance")?)?;
+        }
+        self.instances = instances;
+        Ok(())
+    }
+
+    fn recover_instance(
+        &mut self,
+        instance: InstanceKey,
+        record: &InstanceRecord,
+    ) -> PipelineResult<()> {
+        let version =
+            self.documents.versions.get(&record.version).filter(|version| record.fits(version));
+        let Some(version) = version else {
+            let message = format!("the stored instance {instance} does not fit its version");
+            return Err(PipelineError::conflict(message));
+        };
+        let progress = &mut self.documents.progress;
+        if record.is_queued {
+            progress.counts.queued += 1;
+            self.queued.push_back(instance);
+            return Ok(());
+        }
+        progress.counts.running += 1;
+        for (stage, declared) in record.stages.iter().zip(&version.definition.stages) {
+            let task = TaskRef { instance, slot: stage.slot };
+            match stage.phase {
+                StagePhase::Ready => self.ready.push_back(ReadyTask { task, replaces: None }),
+                StagePhase::Issued(place) => {
+                    progress.stages[stage.slot].issued += 1;
+                    if place.is_started {
+                        self.timers.set(task, self.now.steady + declared.timeout_ms.cast_signed());
+                    } else if !self.stages[stage.slot].add(place, instance, declared.timeout_ms) {
+                        self.ready.push_back(ReadyTask { task, replaces: Some(place.offset) });
+                    }
+                }
+                StagePhase::Backoff(until) => {
+                    progress.stages[stage.slot].retrying += 1;
+                    let longest = declared.backoff_after_ms(stage.attempt).cast_signed();
+                    let left = until.saturating_sub(self.now.wall).clamp(0, longest);
+                    self.timers.set(task, self.now.steady + left);
+                }
+                StagePhase::Pending | StagePhase::Completed(_) | StagePhase::Failed => {}
+            }
+        }
+        Ok(())
+    }
+}

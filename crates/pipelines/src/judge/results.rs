@@ -1,0 +1,258 @@
+//! The verdict on a record of a result topic.
+//!
+//! | The record | Verdict |
+//! | --- | --- |
+//! | names no task, or one of another stage | refused, without an effect on any instance |
+//! | names a run that has ended, or has never been committed | ignored |
+//! | has the declared outputs | counts, whichever attempt it answers |
+//! | answers an earlier attempt otherwise | ignored |
+//! | has an error, or is refused | ends the attempt |
+
+use bytes::Bytes;
+use ottla_model::printable;
+use ottla_service::records::{NewRecord, Partitioner};
+
+use super::memory::TaskRef;
+use super::tasks::PayloadObstacle;
+use super::writes::record_bytes;
+use super::{MissingPayload, OpenInstance, PipelineJudge, TargetPartition};
+use crate::messages::{LogRecord, ReportedOutput, TaskToken, WorkerReport, WorkerResult};
+use crate::reports::{InstanceEventKind, PipelineNotice};
+use crate::stored::{self, KeptOutput, StagePhase, TaskPlace, shortened};
+
+const INSTANCE_HEADER: Bytes = Bytes::from_static(b"ottla.instance");
+const RUN_HEADER: Bytes = Bytes::from_static(b"ottla.run");
+
+/// The record of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ResultPlace {
+    pub slot: usize,
+    pub partition: i32,
+    pub offset: i64,
+}
+
+/// The outputs of a result, which their topics accept as far as that is known.
+struct CheckedOutputs {
+    published: Vec<(TargetPartition, NewRecord)>,
+    /// The payload, if another stage needs one.
+    kept: Option<Bytes>,
+}
+
+/// The effect of a result on an active stage.
+enum ResultVerdict {
+    Completes(CheckedOutputs),
+    Started,
+    Error { reason: String, may_retry: bool },
+    Refused(String),
+}
+
+impl PipelineJudge {
+    /// Judges a result. `rejection` is the reason for which a topic has rejected one of its outputs in an aborted round.
+    pub fn judge(
+        &mut self,
+        place: ResultPlace,
+        record: &LogRecord,
+        rejection: Option<&str>,
+    ) -> Result<(), MissingPayload> {
+        let slot = place.slot;
+        self.stages[slot].note_record();
+        let result = WorkerResult::read(record);
+        let Some(token) = TaskToken::parse(&result.token) else {
+            self.refuse(place, "it names no task: copy the task's key, or its field `task`");
+            return Ok(());
+        };
+        if token.stage != self.documents.progress.stages[slot].name {
+            let other = printable(&shortened(token.stage));
+            self.refuse(
+                place,
+                &format!("it answers a task of the stage {other:.60}, which has its own topic"),
+            );
+            return Ok(());
+        }
+        let opened = self.open_task(TaskRef { instance: token.instance, slot }).filter(
+            |(instance, position)| {
+                let stage = &instance.record.stages[*position];
+                stage.is_active() && stage.nonce == token.nonce
+            },
+        );
+        let Some((instance, position)) = opened else {
+            self.ignore(slot);
+            return Ok(());
+        };
+        let verdict = match rejection {
+            Some(reason) => ResultVerdict::Refused(reason.to_owned()),
+            None => self.verdict(&instance, position, &result)?,
+        };
+        self.apply_verdict(instance, position, place, token.attempt, verdict);
+        Ok(())
+    }
+
+    fn verdict(
+        &self,
+        instance: &OpenInstance,
+        position: usize,
+        result: &WorkerResult<'_>,
+    ) -> Result<ResultVerdict, MissingPayload> {
+        Ok(match result.report(&instance.version.definition.stages[position].outputs) {
+            Err(reason) => ResultVerdict::Refused(reason),
+            Ok(WorkerReport::Started) => ResultVerdict::Started,
+            Ok(WorkerReport::Error { reason, may_retry }) => {
+                ResultVerdict::Error { reason, may_retry }
+            }
+            Ok(WorkerReport::Outputs(outputs)) => {
+                match self.check_outputs(instance, position, outputs) {
+                    Ok(checked) => ResultVerdict::Completes(checked),
+                    Err(PayloadObstacle::Unusable(reason)) => ResultVerdict::Refused(reason),
+                    Err(PayloadObstacle::Missing(missing)) => return Err(missing),
+                }
+            }
+        })
+    }
+
+    fn apply_verdict(
+        &mut self,
+        mut instance: OpenInstance,
+        position: usize,
+        place: ResultPlace,
+        attempt: u32,
+        verdict: ResultVerdict,
+    ) {
+        let stage = &instance.record.stages[position];
+        let task = match stage.phase {
+            StagePhase::Issued(task) if stage.attempt == attempt => Some(task),
+            _ => None,
+        };
+        if let Some(task) = task {
+            self.stages[place.slot].note_answer(task, &mut self.timers);
+        }
+        let now = self.now.wall;
+        match (verdict, task) {
+            (ResultVerdict::Completes(outputs), _) => {
+                self.complete(&mut instance, position, place, outputs)
+            }
+            (ResultVerdict::Started, Some(task)) => {
+                let timeout_ms =
+                    instance.version.definition.stages[position].timeout_ms.cast_signed();
+                self.stages[place.slot].remove(task);
+                let timed = TaskRef { instance: instance.key, slot: place.slot };
+                self.timers.set(timed, self.now.steady + timeout_ms);
+                if task.is_started {
+                    return;
+                }
+                instance.record.stages[position].phase =
+                    StagePhase::Issued(TaskPlace { is_started: true, ..task });
+                instance.record.note(position, InstanceEventKind::Started, None, now);
+            }
+            (ResultVerdict::Error { reason, may_retry }, Some(_)) => {
+                self.attempts.errors += 1;
+                instance.record.note(position, InstanceEventKind::Error, Some(&reason), now);
+                self.fail_attempt(&mut instance, position, &reason, may_retry);
+            }
+            (ResultVerdict::Refused(reason), task) => {
+                self.refuse(place, &format!("instance {}: {reason}", instance.key));
+                if task.is_none() {
+                    return;
+                }
+                instance.record.note(position, InstanceEventKind::Refused, Some(&reason), now);
+                self.fail_attempt(&mut instance, position, &reason, true);
+            }
+            (ResultVerdict::Started | ResultVerdict::Error { .. }, None) => {
+                return self.ignore(place.slot);
+            }
+        }
+        self.settle(instance);
+    }
+
+    fn check_outputs(
+        &self,
+        instance: &OpenInstance,
+        position: usize,
+        outputs: Vec<ReportedOutput>,
+    ) -> Result<CheckedOutputs, PayloadObstacle> {
+        let OpenInstance { key, record, version } = instance;
+        let targets = &self.targets.outputs[&record.version][position];
+        let needed = &version.graph.stages[position].needed_outputs;
+        let mut published = Vec::new();
+        let mut kept = Vec::new();
+        for (index, ReportedOutput { is_json, value, key: output_key }) in
+            outputs.into_iter().enumerate()
+        {
+            if needed.contains(&index) {
+                kept.push(KeptOutput { index, is_json, value: value.clone() });
+            }
+            let Some(target) = targets[index] else { continue };
+            let output = NewRecord {
+                key: match output_key {
+                    Some(key) => key,
+                    None => self.source_of(instance)?.key,
+                },
+                value: Some(value),
+                headers: vec![
+                    (INSTANCE_HEADER, Some(key.to_string().into())),
+                    (RUN_HEADER, Some(record.run.to_string().into())),
+                ],
+                ..NewRecord::default()
+            };
+            let topic = &self.targets.topics[target];
+            let name = &version.definition.stages[position].outputs[index].name;
+            let refused = |reason: &str| {
+                PayloadObstacle::Unusable(format!("the output {name} {reason} {}", topic.name))
+            };
+            if !topic.fits(record_bytes(&output)) {
+                return Err(refused("exceeds max.message.bytes of the topic"));
+            }
+            if topic.needs_keys && output.key.is_none() {
+                return Err(refused("needs an entry in `keys` for the compacted topic"));
+            }
+            let turn = (key.offset as u32).wrapping_add(key.partition.cast_unsigned());
+            let partition =
+                Partitioner::Java.partition(output.key.as_deref(), topic.partitions, turn);
+            published.push((TargetPartition { target, partition }, output));
+        }
+        let kept = (!kept.is_empty()).then(|| stored::encode(&kept));
+        if kept.as_ref().is_some_and(|payload| !self.targets.fits_state(payload.len())) {
+            return Err(PayloadObstacle::Unusable(
+                "the outputs are too large for a task".to_owned(),
+            ));
+        }
+        Ok(CheckedOutputs { published, kept })
+    }
+
+    fn complete(
+        &mut self,
+        instance: &mut OpenInstance,
+        position: usize,
+        origin: ResultPlace,
+        outputs: CheckedOutputs,
+    ) {
+        let stage = &mut instance.record.stages[position];
+        assert!(stage.is_active(), "exactly one result of a run counts");
+        self.withdraw(instance.key, stage);
+        for (place, record) in outputs.published {
+            self.writes.origins.entry(place).or_default().push(origin);
+            self.writes.push(place, record);
+        }
+        let kept =
+            outputs.kept.map(|payload| self.keep_payload(instance.key, Some(stage.slot), payload));
+        stage.phase = StagePhase::Completed(kept);
+        stage.error = None;
+        self.documents.progress.stages[stage.slot].completed += 1;
+        self.attempts.completed += 1;
+        instance.record.note(position, InstanceEventKind::Completed, None, self.now.wall);
+    }
+
+    /// Counts a refusal, and keeps its reason for operators.
+    pub fn refuse(&mut self, place: ResultPlace, reason: &str) {
+        let ResultPlace { slot, partition, offset } = place;
+        let message = shortened(&format!("partition {partition}, offset {offset}: {reason}"));
+        let stage = &mut self.documents.progress.stages[slot];
+        stage.refused += 1;
+        stage.last_refusal = Some(PipelineNotice { time: self.now.wall, message });
+        self.attempts.refused += 1;
+    }
+
+    fn ignore(&mut self, slot: usize) {
+        self.documents.progress.stages[slot].ignored += 1;
+        self.attempts.ignored += 1;
+    }
+}
