@@ -1,1 +1,47 @@
-//! The relay of a PostgreSQL outbox table.
+//! The relay of a PostgreSQL outbox table: each committed row once, in commit order.
+//!
+//! The relay reads a logical replication slot, and appends the inserted rows to an ordered source. A row's position is the
+//! LSN of its transaction's commit, and its number in that transaction
+//! ([decision](../../../docs/adr/2027-01-02-the-outbox-follows-the-commit-lsn.md)).
+//!
+//! # Order of effects
+//!
+//! 1. Ottla commits the records with their position.
+//! 2. The archive has that position, so a restore keeps it.
+//! 3. The rows are deleted, if the options say so.
+//! 4. The slot is confirmed up to the position.
+//!
+//! After a crash the slot replays all that is not confirmed. The relay skips the rows up to the stored position, and
+//! deletes them again. The slot never passes the stored position, not even while the table is idle. A slot beyond it
+//! therefore proves a gap, and stops the relay.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `relay`, `status` | sessions and their repetition; the commands that only look |
+//! | `first_start` | the slot, and the rows that are older than it |
+//! | `stream`, `decoder` | the loops of a session; its messages as records |
+//! | `sink` | appends and dead letters |
+//! | `history`, `setup` | whether the database continues the stored position; the faults of its set-up |
+//! | `mapping`, `position`, `options` | a row as a record; values |
+//! | `postgres` | addresses, logins and messages of PostgreSQL |
+
+mod decoder;
+mod error;
+mod first_start;
+mod history;
+mod limits;
+mod mapping;
+mod options;
+mod position;
+mod postgres;
+mod relay;
+mod setup;
+mod sink;
+mod status;
+mod stream;
+
+pub use error::{OutboxError, OutboxErrorKind};
+pub use options::{ExistingRows, HeaderColumn, OutboxColumns, RelayOptions, TopicTemplate};
+pub use postgres::DatabaseAddress;
+pub use relay::run_relay;
+pub use status::{RelayStatus, check_database, relay_status};

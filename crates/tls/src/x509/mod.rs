@@ -160,6 +160,12 @@ impl PeerCertificate {
         &self.public_key
     }
 
+    /// The OID of the algorithm with which its issuer has signed it, such as `1.2.840.113549.1.1.11`.
+    pub fn signature_algorithm(&self) -> Option<String> {
+        let (_, x509) = X509Certificate::from_der(&self.der).ok()?;
+        Some(x509.signature_algorithm.algorithm.to_id_string())
+    }
+
     /// The beginning of its validity.
     pub fn not_before(&self) -> TimestampMs {
         self.not_before

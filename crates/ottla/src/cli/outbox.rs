@@ -1,0 +1,284 @@
+//! `ottla outbox`: the relay of a PostgreSQL outbox table, its check and its status.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+use ottla_client::cluster::broker_addresses;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_env::delay;
+use ottla_library::{Options, Ottla};
+use ottla_outbox::{
+    DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError, OutboxErrorKind,
+    RelayOptions, RelayStatus, check_database, relay_status, run_relay,
+};
+use ottla_telemetry::logs;
+use tokio::time::Instant;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::examples::Examples;
+use crate::cli::target::NodeAddress;
+use crate::cli::topic::change::cell;
+use crate::connection::context;
+use crate::deadline::DEADLINE;
+use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, printable};
+use crate::run::log_encoding;
+use crate::run::signals::Signals;
+use crate::runtime::block_on;
+
+/// The examples of these commands.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla outbox", &["ottla outbox check", "ottla outbox run", "ottla outbox status"]),
+    (
+        "ottla outbox run",
+        &[
+            "ottla outbox run --database \"$DATABASE_URL\"",
+            "ottla outbox run --database \"$DATABASE_URL\" --delete --dead-letter-topic outbox.dead",
+            "ottla outbox run --name audit --topic 'audit.{type}' --header aggregatetype:entity",
+        ],
+    ),
+    ("ottla outbox check", &["ottla outbox check --database \"$DATABASE_URL\" --delete"]),
+    ("ottla outbox status", &["ottla outbox status --database \"$DATABASE_URL\" -o json"]),
+];
+
+/// The time in which the cluster and the database must answer at the start, without `--timeout`.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pause between two attempts to reach the cluster at the start.
+const START_PAUSE: Duration = Duration::from_secs(1);
+
+const COLUMNS_HEADING: &str = "Records";
+
+/// The commands about an outbox table.
+#[derive(Debug, Subcommand)]
+pub enum OutboxCommand {
+    /// Relay the inserted rows to topics, until SIGTERM or Ctrl-C.
+    ///
+    /// The first start creates a publication and a replication slot. Consumers need
+    /// `isolation.level=read_committed`. The relay waits out outages, and exits when a person must act.
+    Run(Box<RunRelayArgs>),
+    /// Name each fault that would stop a relay with these flags; changes nothing.
+    Check(Box<InspectRelayArgs>),
+    /// Show a relay's position, its lag, and the WAL that its slot retains.
+    Status(Box<InspectRelayArgs>),
+}
+
+/// The relay that `ottla outbox run` runs.
+#[derive(Debug, Args)]
+pub struct RunRelayArgs {
+    #[command(flatten)]
+    relay: RelayFlags,
+    #[command(flatten)]
+    cluster: NodeAddress,
+}
+
+/// The relay that a command looks at.
+#[derive(Debug, Args)]
+pub struct InspectRelayArgs {
+    #[command(flatten)]
+    relay: RelayFlags,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Debug, Args)]
+struct RelayFlags {
+    /// Database as postgres://USER@HOST:PORT/NAME?sslmode=MODE. PGHOST, PGUSER, PGPASSWORD and
+    /// libpq's other variables supply what it lacks.
+    #[arg(long, value_name = "URL", alias = "database-url")]
+    database: Option<String>,
+    /// Outbox table, as SQL spells it.
+    #[arg(long, default_value = "outbox")]
+    table: String,
+    /// Name of the source that keeps the position; each table needs its own.
+    #[arg(long, default_value = "outbox")]
+    name: String,
+    /// Replication slot [default: ottla_NAME]
+    #[arg(long)]
+    slot: Option<String>,
+    /// Publication [default: ottla_NAME]
+    #[arg(long)]
+    publication: Option<String>,
+    /// Let a new source continue a slot that exists, from the slot's position.
+    #[arg(long)]
+    adopt_slot: bool,
+    /// Fate of the rows that the table has at the first start.
+    #[arg(long, value_enum, value_name = "ACTION", default_value_t = ExistingRowsFlag::Relay)]
+    existing_rows: ExistingRowsFlag,
+    /// Delete each row once its record is in the archive. Needs a primary key.
+    #[arg(long)]
+    delete: bool,
+    /// Topic for rows that cannot be produced. Without it, such a row stops the relay.
+    #[arg(long, value_name = "TOPIC")]
+    dead_letter_topic: Option<String>,
+    #[command(flatten)]
+    record: RecordColumnFlags,
+}
+
+#[derive(Debug, Args)]
+struct RecordColumnFlags {
+    /// Topic of a row; a column's name in braces stands for its value.
+    #[arg(long, default_value = "outbox.event.{aggregatetype}", help_heading = COLUMNS_HEADING)]
+    topic: String,
+    /// Column for the header `id`.
+    #[arg(long, value_name = "COLUMN", default_value = "id", help_heading = COLUMNS_HEADING)]
+    id_column: String,
+    /// Column for the key.
+    #[arg(long, value_name = "COLUMN", default_value = "aggregateid", help_heading = COLUMNS_HEADING)]
+    key_column: String,
+    /// Column for the header `type` [default: type, if the table has it]
+    #[arg(long, value_name = "COLUMN", help_heading = COLUMNS_HEADING)]
+    type_column: Option<String>,
+    /// Column for the value.
+    #[arg(long, value_name = "COLUMN", default_value = "payload", help_heading = COLUMNS_HEADING)]
+    payload_column: String,
+    /// Further columns for headers, comma-separated or repeated.
+    #[arg(long, value_name = "COLUMN[:HEADER]", value_delimiter = ',', help_heading = COLUMNS_HEADING)]
+    header: Vec<HeaderColumn>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum ExistingRowsFlag {
+    /// Relay them before all others.
+    Relay,
+    /// Neither relay nor delete them.
+    Skip,
+}
+
+impl RelayFlags {
+    fn options(&self) -> Result<RelayOptions, Failure> {
+        let database = self.database.as_deref().unwrap_or_default();
+        let database = DatabaseAddress::parse(database, &|name| std::env::var(name).ok());
+        Ok(RelayOptions {
+            database: database.map_err(failure_of)?,
+            table: self.table.clone(),
+            name: self.name.clone(),
+            slot: self.slot.clone(),
+            publication: self.publication.clone(),
+            topic: self.record.topic.parse().map_err(failure_of)?,
+            columns: OutboxColumns {
+                id: self.record.id_column.clone(),
+                key: self.record.key_column.clone(),
+                event_type: self.record.type_column.clone(),
+                payload: self.record.payload_column.clone(),
+                headers: self.record.header.clone(),
+            },
+            existing_rows: match self.existing_rows {
+                ExistingRowsFlag::Relay => ExistingRows::Relay,
+                ExistingRowsFlag::Skip => ExistingRows::Skip,
+            },
+            adopts_slot: self.adopt_slot,
+            deletes: self.delete,
+            dead_letter_topic: self.dead_letter_topic.clone(),
+            start_timeout: DEADLINE.timeout().unwrap_or(START_TIMEOUT),
+        })
+    }
+}
+
+/// Runs a command about an outbox table.
+pub fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
+    match command {
+        OutboxCommand::Run(args) => {
+            let options = args.relay.options()?;
+            let log = args.cluster.as_target().clone().take_log_settings()?;
+            logs::init(log_encoding(log.format), &log.filter).map_err(Failure::new)?;
+            let outcome = block_on(run(&args.cluster, &options));
+            logs::flush();
+            outcome
+        }
+        OutboxCommand::Check(args) => block_on(check(args)),
+        OutboxCommand::Status(args) => block_on(status(args)),
+    }
+}
+
+async fn run(cluster: &NodeAddress, options: &RelayOptions) -> Result<(), Failure> {
+    let mut signals = Signals::watch().map_err(Failure::new)?;
+    let ottla = tokio::select! {
+        biased;
+        _ = signals.next() => return Ok(()),
+        ottla = Box::pin(connect_within(cluster, options.start_timeout)) => ottla?,
+    };
+    let stop = async {
+        tracing::info!("{}: stopping", signals.next().await);
+    };
+    Box::pin(run_relay(&ottla, options, stop)).await.map_err(failure_of)
+}
+
+/// Waits for a cluster that starts together with the relay.
+async fn connect_within(cluster: &NodeAddress, timeout: Duration) -> Result<Ottla, Failure> {
+    let begin = Instant::now();
+    loop {
+        match Box::pin(connect(cluster)).await {
+            Err(failure) if may_pass(&failure) && begin.elapsed() < timeout => {
+                tracing::warn!("{failure}; trying again");
+                delay(START_PAUSE).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+fn may_pass(failure: &Failure) -> bool {
+    matches!(failure.kind(), FailureKind::Other | FailureKind::TimedOut) && !failure.is_wrong_port()
+}
+
+/// The library knows the given brokers and the present ones, so it outlasts either.
+async fn connect(cluster: &NodeAddress) -> Result<Ottla, Failure> {
+    let mut brokers = cluster.bootstrap().await?;
+    let metadata = cluster.broker().await?.brokers().await?;
+    for broker in broker_addresses(&metadata).into_values() {
+        if !brokers.contains(&broker) {
+            brokers.push(broker);
+        }
+    }
+    Options::new().connect_as(brokers, context()).map_err(Failure::new)
+}
+
+async fn read_status(
+    args: &InspectRelayArgs,
+    options: &RelayOptions,
+) -> Result<RelayStatus, Failure> {
+    let ottla = Box::pin(connect(&args.node.address)).await?;
+    Box::pin(relay_status(&ottla, options)).await.map_err(failure_of)
+}
+
+async fn check(args: &InspectRelayArgs) -> Result<(), Failure> {
+    let options = args.relay.options()?;
+    Box::pin(check_database(&options)).await.map_err(failure_of)?;
+    let status = read_status(args, &options).await?;
+    match args.node.output {
+        OutputFormat::Json => print_json("OutboxRelay", &[status]),
+        OutputFormat::Table => {
+            let verdict = format!("table {} of {} can be relayed", status.table, options.database);
+            print(&format!("{}\n", printable(&verdict)))
+        }
+    }
+}
+
+async fn status(args: &InspectRelayArgs) -> Result<(), Failure> {
+    let status = read_status(args, &args.relay.options()?).await?;
+    if args.node.output == OutputFormat::Json {
+        return print_json("OutboxRelay", &[status]);
+    }
+    let row = [
+        status.name,
+        status.table,
+        status.slot,
+        if status.active { "yes" } else { "no" }.to_owned(),
+        cell(status.position),
+        cell(status.lag_bytes.map(human_bytes)),
+        cell(status.retained_bytes.map(human_bytes)),
+        status.existing_rows_left.to_string(),
+    ];
+    let heads =
+        ["NAME", "TABLE", "SLOT", "ACTIVE", "POSITION", ">LAG", ">RETAINED-WAL", ">EXISTING-LEFT"];
+    print_rows(heads, [row].into_iter())
+}
+
+fn failure_of(error: OutboxError) -> Failure {
+    let lines: Vec<String> = error.to_string().lines().map(str::to_owned).collect();
+    Failure::of_lines(&lines).with_kind(match error.kind() {
+        OutboxErrorKind::Usage => FailureKind::Usage,
+        OutboxErrorKind::Denied => FailureKind::Denied,
+        _ => FailureKind::Other,
+    })
+}

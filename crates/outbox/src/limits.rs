@@ -1,0 +1,70 @@
+//! The bounds of the relay, each with its reason.
+
+use std::time::Duration;
+
+/// The memory of the rows that wait for an append. As many are in flight meanwhile.
+pub const PENDING_BYTES_MAX: usize = 6 << 20;
+
+/// The memory of the keys that wait for the archive before their deletion: seconds of rows at full speed.
+pub const UNDELETED_BYTES_MAX: usize = 8 << 20;
+
+/// The rows of one DELETE. It holds its locks for milliseconds.
+pub const DELETE_ROWS_MAX: usize = 5_000;
+
+/// The least time between two confirmations of the slot. Each waits for the archive.
+pub const CONFIRM_PAUSE: Duration = Duration::from_secs(1);
+
+/// The interval at which the position follows the WAL of other tables. Each step is a write to the archive.
+pub const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The interval at which a running relay checks the table and the publication.
+pub const INSPECT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The retained WAL from which the relay warns. It is PostgreSQL's default of `max_wal_size`.
+pub const RETAINED_WARNING_BYTES: u64 = 1 << 30;
+
+/// The longest time between two status messages to the server. A short `wal_sender_timeout` shortens it.
+pub const STATUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// The silence after which a stream is given up. A busy server answers within half of `wal_sender_timeout`, so a longer
+/// value of that extends it.
+pub const SILENCE_MIN: Duration = Duration::from_secs(60);
+
+/// The first pause before a new session. It doubles up to [`RETRY_PAUSE_MAX`].
+pub const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+
+/// The longest pause.
+pub const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// The time to finish the rows in flight after a signal. Kubernetes waits for 30 seconds.
+pub const STOP_MAX: Duration = Duration::from_secs(15);
+
+/// The default time for a connection with its login.
+pub const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(15);
+
+/// The time for a write, or for a query that reads little. It exceeds the session's `lock_timeout`.
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The time for a query that waits for other transactions, or reads a whole table.
+pub const LONG_QUERY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+
+/// The longest message before the login has succeeded. A longer one comes from another kind of server.
+pub const LOGIN_MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// The longest message. PostgreSQL builds each in one allocation of at most this size.
+pub const MESSAGE_BYTES_MAX: usize = 1 << 30;
+
+/// The bytes of one read from the socket.
+pub const READ_BYTES: usize = 128 << 10;
+
+/// The bytes of the value in each part of a dead letter that is too large for its topic.
+pub const DEAD_LETTER_PART_BYTES: usize = 256 << 10;
+
+/// The topic names that are shared between records, and checked only once.
+pub const KNOWN_TOPICS_MAX: usize = 1_024;
+
+/// The open transactions that a position has room for, while the rows from before the slot are relayed.
+pub const STORED_XIDS_MAX: usize = 40;
+
+/// PostgreSQL's longest name.
+pub const NAME_BYTES_MAX: usize = 63;

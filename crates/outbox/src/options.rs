@@ -1,0 +1,201 @@
+//! The options of a relay.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use ottla_model::TopicName;
+
+use crate::error::{OutboxError, Result};
+use crate::limits::NAME_BYTES_MAX;
+use crate::postgres::DatabaseAddress;
+
+/// The table, its way into topics, and the names of the relay.
+#[derive(Clone, Debug)]
+pub struct RelayOptions {
+    /// The database.
+    pub database: DatabaseAddress,
+    /// The table, as SQL spells it.
+    pub table: String,
+    /// The name of the source in Ottla.
+    pub name: String,
+    /// The replication slot. `None`: `ottla_<name>`.
+    pub slot: Option<String>,
+    /// The publication. `None`: `ottla_<name>`.
+    pub publication: Option<String>,
+    /// The topic of each row.
+    pub topic: TopicTemplate,
+    /// The columns of a record.
+    pub columns: OutboxColumns,
+    /// The fate of the rows that are older than the slot.
+    pub existing_rows: ExistingRows,
+    /// Whether a new source continues a slot that exists.
+    pub adopts_slot: bool,
+    /// Whether relayed rows are deleted.
+    pub deletes: bool,
+    /// Takes the rows that cannot be produced. `None`: such a row stops the relay.
+    pub dead_letter_topic: Option<String>,
+    /// The time in which the database must answer at the start. Later outages have no bound.
+    pub start_timeout: Duration,
+}
+
+/// The names of the columns that make a record.
+#[derive(Clone, Debug)]
+pub struct OutboxColumns {
+    /// It becomes the header `id`.
+    pub id: String,
+    /// It becomes the key.
+    pub key: String,
+    /// It becomes the header `type`. `None`: the column `type`, if the table has it.
+    pub event_type: Option<String>,
+    /// It becomes the value.
+    pub payload: String,
+    /// Further headers.
+    pub headers: Vec<HeaderColumn>,
+}
+
+/// A column that becomes a header: `COLUMN` or `COLUMN:HEADER`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HeaderColumn {
+    pub(crate) column: String,
+    pub(crate) header: String,
+}
+
+impl FromStr for HeaderColumn {
+    type Err = OutboxError;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let (column, header) = text.split_once(':').unwrap_or((text, text));
+        if column.is_empty() || header.is_empty() {
+            return Err(OutboxError::usage("expected COLUMN or COLUMN:HEADER"));
+        }
+        Ok(Self { column: column.to_owned(), header: header.to_owned() })
+    }
+}
+
+/// The fate of the rows that are in the table before the slot exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExistingRows {
+    /// They are relayed before all others.
+    Relay,
+    /// They are neither relayed nor deleted.
+    Skip,
+}
+
+/// A topic name in which `{column}` stands for a value of the row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicTemplate {
+    /// The text before each column, and that after the last.
+    pub(crate) texts: Vec<String>,
+    pub(crate) columns: Vec<String>,
+}
+
+impl FromStr for TopicTemplate {
+    type Err = OutboxError;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let invalid = |reason: &dyn std::fmt::Display| {
+            OutboxError::usage(format!(
+                "--topic: {reason}; pass a name such as orders, or outbox.event.{{aggregatetype}}"
+            ))
+        };
+        let mut template = Self { texts: Vec::new(), columns: Vec::new() };
+        let mut rest = text;
+        while let Some((before, inside)) = rest.split_once('{') {
+            let (column, after) =
+                inside.split_once('}').ok_or_else(|| invalid(&"a } is missing"))?;
+            template.texts.push(before.to_owned());
+            template.columns.push(column.to_owned());
+            rest = after;
+        }
+        template.texts.push(rest.to_owned());
+        TopicName::new(&template.texts.join("x")).map_err(|error| invalid(&error))?;
+        Ok(template)
+    }
+}
+
+impl RelayOptions {
+    pub(crate) fn slot(&self) -> String {
+        self.slot.clone().unwrap_or_else(|| self.default_name())
+    }
+
+    pub(crate) fn publication(&self) -> String {
+        self.publication.clone().unwrap_or_else(|| self.default_name())
+    }
+
+    fn default_name(&self) -> String {
+        let legal = |letter: char| match letter.is_ascii_alphanumeric() {
+            true => letter.to_ascii_lowercase(),
+            false => '_',
+        };
+        "ottla_".chars().chain(self.name.chars()).map(legal).take(NAME_BYTES_MAX).collect()
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        let has_length = |name: &str| (1..=NAME_BYTES_MAX).contains(&name.len());
+        let is_legal = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
+        let slot = self.slot();
+        if self.name.is_empty() {
+            return Err(OutboxError::usage("--name is empty"));
+        }
+        if !has_length(&slot) || !slot.bytes().all(is_legal) {
+            return Err(OutboxError::usage("--slot takes 1 to 63 of a-z, 0-9 and _"));
+        }
+        if !has_length(&self.publication()) {
+            return Err(OutboxError::usage("--publication takes 1 to 63 bytes"));
+        }
+        match self.dead_letter_topic.as_deref().map(TopicName::new) {
+            Some(Err(error)) => Err(OutboxError::usage(format!("--dead-letter-topic: {error}"))),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+impl RelayOptions {
+    /// The defaults of the command line.
+    pub(crate) fn of_test() -> Self {
+        Self {
+            database: DatabaseAddress::parse("postgres://app@127.0.0.1/shop", &|_| None).unwrap(),
+            table: "outbox".to_owned(),
+            name: "outbox".to_owned(),
+            slot: None,
+            publication: None,
+            topic: "outbox.event.{aggregatetype}".parse().unwrap(),
+            columns: OutboxColumns {
+                id: "id".to_owned(),
+                key: "aggregateid".to_owned(),
+                event_type: None,
+                payload: "payload".to_owned(),
+                headers: Vec::new(),
+            },
+            existing_rows: ExistingRows::Relay,
+            adopts_slot: false,
+            deletes: false,
+            dead_letter_topic: None,
+            start_timeout: Duration::ZERO,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_template_has_columns_between_legal_texts() {
+        let template: TopicTemplate = "{Tenant Id}.events.{type}".parse().unwrap();
+        assert_eq!(template.texts, ["", ".events.", ""]);
+        assert_eq!(template.columns, ["Tenant Id", "type"]);
+        for invalid in ["", "a b", "events.{type", "events}", "outbox.${routedByValue}"] {
+            assert!(invalid.parse::<TopicTemplate>().is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn any_name_gives_a_legal_slot() {
+        let options = RelayOptions { name: "Shop.é-1".repeat(20), ..RelayOptions::of_test() };
+        assert!(options.slot().starts_with("ottla_shop___1shop"));
+        options.check().unwrap();
+        assert!(RelayOptions { slot: Some("a b".to_owned()), ..options }.check().is_err());
+    }
+}

@@ -1,0 +1,262 @@
+//! The address of a database and its login, from a URL or keywords and libpq's variables.
+//!
+//! No error repeats a value: a password that lacks its escapes ends up in any part of a URL.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fmt, fs};
+
+use percent_encoding::percent_decode_str;
+
+use super::tls::DatabaseTls;
+use crate::error::{OutboxError, Result};
+use crate::limits::CONNECT_TIMEOUT_DEFAULT;
+
+/// The parameters, each with its variable.
+const PARAMETERS: [(&str, &str); 14] = [
+    ("host", "PGHOST"),
+    ("port", "PGPORT"),
+    ("user", "PGUSER"),
+    ("dbname", "PGDATABASE"),
+    ("password", "PGPASSWORD"),
+    ("passfile", "PGPASSFILE"),
+    ("options", "PGOPTIONS"),
+    ("connect_timeout", "PGCONNECT_TIMEOUT"),
+    ("sslmode", "PGSSLMODE"),
+    ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcert", "PGSSLCERT"),
+    ("sslkey", "PGSSLKEY"),
+    ("sslcrl", "PGSSLCRL"),
+    ("channel_binding", "PGCHANNELBINDING"),
+];
+
+/// Parameters that other programs need in the same URL, and that change nothing for a relay.
+const IGNORED: [&str; 8] = [
+    "application_name",
+    "client_encoding",
+    "replication",
+    "target_session_attrs",
+    "keepalives",
+    "keepalives_idle",
+    "keepalives_interval",
+    "keepalives_count",
+];
+
+pub(super) type LibpqParameters = BTreeMap<String, String>;
+
+/// A database, and the way to log in to it. Its texts show no password.
+#[derive(Clone)]
+pub struct DatabaseAddress {
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) user: String,
+    pub(super) database: String,
+    password: Option<String>,
+    password_file: Option<PathBuf>,
+    /// Options for the server process, such as `-c search_path=shop`.
+    pub(super) options: String,
+    pub(super) timeout: Duration,
+    pub(super) tls: DatabaseTls,
+}
+
+impl DatabaseAddress {
+    /// Reads `postgres://user:password@host:port/database?name=value`, or `name=value` pairs. `variable` gives the
+    /// environment, which supplies what the text lacks.
+    ///
+    /// # Errors
+    /// For an unknown parameter, or an invalid value.
+    pub fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+        let url = ["postgres://", "postgresql://"].iter().find_map(|name| text.strip_prefix(name));
+        let mut given = url.map_or_else(|| of_keywords(text), of_url)?;
+        given.retain(|name, value| !value.is_empty() && !IGNORED.contains(&name.as_str()));
+        check_names(&given)?;
+        for (name, variable_name) in PARAMETERS {
+            if let Some(value) = variable(variable_name).filter(|value| !value.is_empty()) {
+                given.entry(name.to_owned()).or_insert(value);
+            }
+        }
+        let host = given.remove("host").unwrap_or_else(|| "localhost".to_owned());
+        if host.starts_with(['/', '@']) || host.contains(',') {
+            return Err(invalid("it takes one TCP host, and no Unix socket"));
+        }
+        let port = given.get("port").map_or(Ok(5432), |port| port.parse());
+        let port = port.map_err(|_| invalid("the port is no number up to 65535"))?;
+        let user = given.remove("user").or_else(|| variable("USER"));
+        let user = user.ok_or_else(|| invalid("it names no user, and PGUSER is not set"))?;
+        let seconds = given.get("connect_timeout").map_or(Ok(0), |text| text.parse::<u32>());
+        let timeout = match seconds.map_err(|_| invalid("connect_timeout is no number"))? {
+            0 => CONNECT_TIMEOUT_DEFAULT,
+            seconds => Duration::from_secs(seconds.into()),
+        };
+        let home = variable("HOME").map(PathBuf::from);
+        let default_file = home.as_ref().map(|home| home.join(".pgpass"));
+        Ok(Self {
+            host,
+            port,
+            database: given.remove("dbname").unwrap_or_else(|| user.clone()),
+            user,
+            password: given.remove("password"),
+            password_file: given.remove("passfile").map(PathBuf::from).or(default_file),
+            options: given.remove("options").unwrap_or_default(),
+            timeout,
+            tls: DatabaseTls::of(&given, home.as_deref())?,
+        })
+    }
+
+    /// The password. Its file is read for each login, so it can be renewed.
+    pub(super) fn password(&self) -> Option<String> {
+        let of_file = || self.password_in(&fs::read_to_string(self.password_file.as_ref()?).ok()?);
+        self.password.clone().or_else(of_file)
+    }
+
+    /// Finds the first matching line of `host:port:database:user:password`.
+    fn password_in(&self, file: &str) -> Option<String> {
+        let port = self.port.to_string();
+        let wanted = [&self.host, &port, &self.database, &self.user];
+        file.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
+            let mut fields = vec![String::new()];
+            let mut letters = line.chars();
+            while let Some(letter) = letters.next() {
+                match letter {
+                    ':' => fields.push(String::new()),
+                    '\\' => fields.last_mut()?.push(letters.next().unwrap_or('\\')),
+                    _ => fields.last_mut()?.push(letter),
+                }
+            }
+            let is_match =
+                fields.iter().zip(wanted).all(|(field, own)| field == "*" || field == own);
+            fields.into_iter().nth(wanted.len()).filter(|_| is_match)
+        })
+    }
+}
+
+impl fmt::Display for DatabaseAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "database {} at {}:{}", self.database, self.host, self.port)
+    }
+}
+
+impl fmt::Debug for DatabaseAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+pub(super) fn invalid(reason: &str) -> OutboxError {
+    OutboxError::usage(format!(
+        "--database: {reason}; its form is postgres://USER@HOST:PORT/DATABASE?sslmode=verify-full, \
+         with special characters as %XX"
+    ))
+}
+
+fn check_names(given: &LibpqParameters) -> Result<()> {
+    let known = PARAMETERS.map(|(name, _)| name);
+    let Some(unknown) = given.keys().find(|name| !known.contains(&name.as_str())) else {
+        return Ok(());
+    };
+    let is_word = unknown.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+    let shown = if is_word { unknown } else { "a parameter" };
+    Err(invalid(&format!("{shown} is none of {}", known.join(", "))))
+}
+
+/// Reads a URL behind its scheme.
+fn of_url(url: &str) -> Result<LibpqParameters> {
+    let (rest, query) = url.split_once('?').unwrap_or((url, ""));
+    let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+    let (host, port) = match server.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, rest)) => (host, rest.strip_prefix(':').unwrap_or(rest)),
+        None => server.rsplit_once(':').unwrap_or((server, "")),
+    };
+    let mut pairs = vec![
+        ("user", user),
+        ("password", password),
+        ("host", host),
+        ("port", port),
+        ("dbname", database),
+    ];
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        pairs.push(pair.split_once('=').ok_or_else(|| invalid("a parameter lacks its ="))?);
+    }
+    let decode = |(name, value): (&str, &str)| {
+        let value =
+            percent_decode_str(value).decode_utf8().ok().filter(|text| !text.contains('\0'));
+        Ok((name.to_owned(), value.ok_or_else(|| invalid("a value is no text"))?.into_owned()))
+    };
+    pairs.into_iter().map(decode).collect()
+}
+
+/// Reads `name=value name='a value'`.
+fn of_keywords(text: &str) -> Result<LibpqParameters> {
+    let mut given = LibpqParameters::new();
+    let mut rest = text.trim_start();
+    while !rest.is_empty() {
+        let (name, after) = rest.split_once('=').ok_or_else(|| invalid("it is no URL"))?;
+        let after = after.trim_start();
+        let quoted = after.strip_prefix('\'');
+        let mut letters = quoted.unwrap_or(after).chars();
+        let mut value = String::new();
+        loop {
+            match (letters.next(), quoted) {
+                (Some('\\'), _) => value.extend(letters.next()),
+                (Some('\''), Some(_)) | (None, None) => break,
+                (Some(letter), None) if letter.is_whitespace() => break,
+                (Some(letter), _) => value.push(letter),
+                (None, Some(_)) => return Err(invalid("a quote is not closed")),
+            }
+        }
+        given.insert(name.trim_end().to_owned(), value);
+        rest = letters.as_str().trim_start();
+    }
+    Ok(given)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<DatabaseAddress> {
+        let variables = [("PGUSER", "relay"), ("PGPORT", "6000"), ("PGPASSWORD", "inherited")];
+        let variables = BTreeMap::from(variables);
+        DatabaseAddress::parse(text, &|name| variables.get(name).map(|value| value.to_string()))
+    }
+
+    #[test]
+    fn the_text_precedes_the_variables() {
+        for (text, expected) in [
+            ("", "relay:inherited database relay at localhost:6000"),
+            ("postgres://a:p%40/@x@db:1/shop", "a:p@/@x database shop at db:1"),
+            ("postgresql://[::1]:2?dbname=a%20b", "relay:inherited database a b at ::1:2"),
+            (r"host = db password='a \' b' user=c", "c:a ' b database c at db:6000"),
+        ] {
+            let address = parse(text).unwrap();
+            let password = address.password().unwrap();
+            assert_eq!(format!("{}:{password} {address:?}", address.user), expected);
+        }
+    }
+
+    #[test]
+    fn no_error_shows_the_password() {
+        for text in [
+            "postgres://a:secret?x@db/shop",
+            "postgres://a:1?secret@db/shop?sslmode=require",
+            "postgres://a:secret/shop",
+            "postgres://a:secret@db/shop?sslmode=secret",
+            "postgres://a:secret@one,two/shop",
+            "mysql://a:secret@db/shop?a=b",
+            "password='secret",
+        ] {
+            let error = parse(text).unwrap_err().to_string();
+            assert!(error.starts_with("--database: ") && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_first_matching_line_of_the_password_file_counts() {
+        let file = "# a:b\ndb:1:*:*:port\ndb\n*:6000:shop:relay:a\\:b\n*:*:*:*:any";
+        assert_eq!(parse("postgres://db/shop").unwrap().password_in(file).unwrap(), "a:b");
+        assert_eq!(parse("postgres://db/other").unwrap().password_in(file).unwrap(), "any");
+    }
+}

@@ -1,0 +1,188 @@
+//! The bodies of messages: rows, errors, and version 1 of `pgoutput` inside the replication protocol.
+
+use bytes::{Buf, BufMut, Bytes};
+use ottla_model::TimestampMs;
+
+use crate::error::{OutboxError, Result};
+use crate::position::Lsn;
+
+/// PostgreSQL's times begin with the year 2000.
+const EPOCH_MS: i64 = 946_684_800_000;
+
+/// The values of a row as text; `None` is NULL. They share one allocation, and none with other rows.
+pub(crate) type ColumnValues = Vec<Option<Bytes>>;
+
+/// A column of the rows that follow.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SentColumn {
+    pub name: String,
+    pub type_oid: u32,
+}
+
+/// A message of a slot's stream.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum SlotMessage {
+    /// The server has read the WAL up to `end`.
+    Keepalive {
+        end: Lsn,
+        wants_reply: bool,
+    },
+    /// The rows of a committed transaction follow. Its commit record begins at `commit`.
+    Begin {
+        commit: Lsn,
+    },
+    /// That record ends at `end`.
+    Commit {
+        end: Lsn,
+    },
+    /// The columns of a table, before its first row and after each change.
+    Relation {
+        table: u32,
+        columns: Vec<SentColumn>,
+    },
+    Insert {
+        table: u32,
+        values: ColumnValues,
+    },
+    /// An update, a deletion, a truncation, a type or an origin.
+    Other,
+}
+
+impl SlotMessage {
+    pub fn parse(body: &[u8]) -> Result<Self> {
+        Self::read(body).ok_or_else(|| OutboxError::malformed("message of logical replication"))
+    }
+
+    fn read(mut bytes: &[u8]) -> Option<Self> {
+        match bytes.try_get_u8().ok()? {
+            b'k' => {
+                let end = Lsn(bytes.try_get_u64().ok()?);
+                // The time lies between.
+                Some(Self::Keepalive { end, wants_reply: *bytes.get(8)? != 0 })
+            }
+            // Two LSNs and the time precede the output.
+            b'w' => Self::of_output(bytes.get(24..)?),
+            _ => None,
+        }
+    }
+
+    fn of_output(mut bytes: &[u8]) -> Option<Self> {
+        match bytes.try_get_u8().ok()? {
+            b'B' => Some(Self::Begin { commit: Lsn(bytes.try_get_u64().ok()?) }),
+            // Flags and the record's beginning precede its end.
+            b'C' => Some(Self::Commit { end: Lsn(bytes.get(9..)?.try_get_u64().ok()?) }),
+            b'R' => relation(bytes),
+            b'I' => {
+                let table = bytes.try_get_u32().ok()?;
+                Some(Self::Insert { table, values: tuple(bytes.strip_prefix(b"N")?)? })
+            }
+            b'U' | b'D' | b'T' | b'Y' | b'O' | b'M' => Some(Self::Other),
+            _ => None,
+        }
+    }
+}
+
+fn relation(mut bytes: &[u8]) -> Option<SlotMessage> {
+    let table = bytes.try_get_u32().ok()?;
+    let _schema = terminated(&mut bytes)?;
+    let _name = terminated(&mut bytes)?;
+    let _replica_identity = bytes.try_get_u8().ok()?;
+    let mut columns = Vec::new();
+    for _ in 0..bytes.try_get_u16().ok()? {
+        let _flags = bytes.try_get_u8().ok()?;
+        let name = terminated(&mut bytes)?;
+        columns.push(SentColumn { name, type_oid: bytes.try_get_u32().ok()? });
+        let _type_modifier = bytes.try_get_u32().ok()?;
+    }
+    Some(SlotMessage::Relation { table, columns })
+}
+
+fn tuple(bytes: &[u8]) -> Option<ColumnValues> {
+    values(bytes, |rest| match rest.try_get_u8().ok()? {
+        b'n' => Some(None),
+        b't' => Some(Some(rest.try_get_u32().ok()?)),
+        _ => None,
+    })
+}
+
+pub(super) fn data_row(body: &[u8]) -> Result<ColumnValues> {
+    let length = |rest: &mut Bytes| Some(rest.try_get_i32().ok()?.try_into().ok());
+    values(body, length).ok_or_else(|| OutboxError::malformed("row"))
+}
+
+/// `read_length` reads the head of a value, and has `Some(None)` for NULL.
+fn values(
+    bytes: &[u8],
+    read_length: impl Fn(&mut Bytes) -> Option<Option<u32>>,
+) -> Option<ColumnValues> {
+    let mut rest = Bytes::copy_from_slice(bytes);
+    let count = usize::from(rest.try_get_u16().ok()?);
+    let mut values = Vec::with_capacity(count.min(rest.len()));
+    for _ in 0..count {
+        values.push(match read_length(&mut rest)? {
+            Some(length) if length as usize > rest.len() => return None,
+            Some(length) => Some(rest.split_to(length as usize)),
+            None => None,
+        });
+    }
+    Some(values)
+}
+
+fn terminated(bytes: &mut &[u8]) -> Option<String> {
+    let end = bytes.iter().position(|byte| *byte == 0)?;
+    let text = String::from_utf8_lossy(&bytes[..end]).into_owned();
+    bytes.advance(end + 1);
+    Some(text)
+}
+
+pub(super) fn server_error(place: &str, body: &[u8]) -> OutboxError {
+    let field = |tag: &[u8]| {
+        let found = body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(tag));
+        found.map(String::from_utf8_lossy)
+    };
+    let detail = field(b"D").map(|detail| format!(" ({detail})")).unwrap_or_default();
+    let message = format!("{place}: {}{detail}", field(b"M").unwrap_or_default());
+    OutboxError::of_server(&field(b"C").unwrap_or_default(), message)
+}
+
+/// The whole message that reports the client's progress. The slot moves to `confirmed`, unless that is 0.
+pub(crate) fn standby_status(
+    received: Lsn,
+    confirmed: Lsn,
+    now: TimestampMs,
+    wants_reply: bool,
+) -> Vec<u8> {
+    let mut bytes = vec![b'd', 0, 0, 0, 38, b'r'];
+    for lsn in [received, confirmed, confirmed] {
+        bytes.put_u64(lsn.0);
+    }
+    bytes.put_i64(now.0.saturating_sub(EPOCH_MS).saturating_mul(1_000));
+    bytes.put_u8(wants_reply.into());
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_or_damaged_message_is_an_error_and_no_panic() {
+        let output = |body: &[u8]| [b"w", &[0; 24][..], body].concat();
+        let insert = output(b"I\0\0\0\x07N\0\x02nt\0\0\0\x02hi");
+        let relation = output(b"R\0\0\0\x07s\0t\0d\0\x01\x01id\0\0\0\0\x11\0\0\0\0");
+        let values = vec![None, Some(Bytes::from("hi"))];
+        let columns = vec![SentColumn { name: "id".to_owned(), type_oid: 17 }];
+        for (bytes, expected) in [
+            (insert, SlotMessage::Insert { table: 7, values }),
+            (relation, SlotMessage::Relation { table: 7, columns }),
+        ] {
+            assert_eq!(SlotMessage::parse(&bytes).unwrap(), expected);
+            for at in 0..bytes.len() {
+                assert!(SlotMessage::parse(&bytes[..at]).is_err(), "cut at {at}");
+                let mut damaged = bytes.clone();
+                damaged[at] ^= 0xff;
+                drop(SlotMessage::parse(&damaged));
+            }
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The life of a relay: one session after the other, until a fault or a stop.
+
+use std::pin::pin;
+
+use ottla_env::delay;
+use ottla_library::Ottla;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::error::{OutboxError, OutboxErrorKind, Result};
+use crate::first_start::FirstStart;
+use crate::history::{
+    check_origin, check_replay, check_slot, check_timeline, origin_on, read_origin, read_position,
+};
+use crate::limits::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STOP_MAX};
+use crate::options::RelayOptions;
+use crate::position::{CommitMark, RelayPosition, TableOrigin};
+use crate::postgres::{ConnectionPurpose, DatabaseConnection, connect, escape_identifier};
+use crate::setup::DatabaseSetup;
+use crate::sink::{RelaySink, patiently};
+use crate::stream::{OpenSlot, until};
+
+/// Relays the table until `stop` completes. Outages of the database and of the cluster are waited out.
+///
+/// # Errors
+/// When a person must act: for a fault of the set-up, a gap in the WAL, a row that cannot be produced, or a successor.
+pub async fn run_relay(
+    ottla: &Ottla,
+    options: &RelayOptions,
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
+    options.check()?;
+    let stopping = watch::Sender::new(false);
+    let mut relay = TableRelay { ottla, options, sink: None, has_connected: false };
+    let mut sessions = pin!(relay.run(&stopping));
+    tokio::select! {
+        biased;
+        () = stop => stopping.send_replace(true),
+        outcome = &mut sessions => return outcome,
+    };
+    timeout(STOP_MAX, sessions).await.unwrap_or_else(|_| {
+        tracing::warn!(
+            "stopping before the last rows are confirmed; the next start continues them"
+        );
+        Ok(())
+    })
+}
+
+struct TableRelay<'a> {
+    ottla: &'a Ottla,
+    options: &'a RelayOptions,
+    /// It outlives a session: opening it again would fence a successor.
+    sink: Option<RelaySink<'a>>,
+    has_connected: bool,
+}
+
+impl<'a> TableRelay<'a> {
+    async fn run(&mut self, stopping: &watch::Sender<bool>) -> Result<()> {
+        let begin = Instant::now();
+        let mut pause = RETRY_PAUSE_MIN;
+        loop {
+            let session_begin = Instant::now();
+            let Err(error) = Box::pin(self.session(stopping)).await else { return Ok(()) };
+            let is_patient = self.has_connected || begin.elapsed() < self.options.start_timeout;
+            match error.kind() {
+                OutboxErrorKind::Transient if is_patient => {}
+                OutboxErrorKind::Stale => self.sink = None,
+                _ => return Err(error),
+            }
+            if session_begin.elapsed() > RETRY_PAUSE_MAX {
+                pause = RETRY_PAUSE_MIN;
+            }
+            tracing::warn!("{error}; trying again");
+            tokio::select! {
+                biased;
+                () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
+                () = delay(pause) => pause = RETRY_PAUSE_MAX.min(2 * pause),
+            }
+        }
+    }
+
+    async fn session(&mut self, stopping: &watch::Sender<bool>) -> Result<()> {
+        let slot = tokio::select! {
+            biased;
+            () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
+            slot = Box::pin(self.open_slot()) => slot?,
+        };
+        let table = &slot.setup.table.name;
+        tracing::info!(
+            "relaying {table} of {} from {}",
+            self.options.database,
+            slot.start.mark.lsn
+        );
+        let sink = self.sink.as_mut().expect("an open slot has a sink");
+        slot.relay(self.ottla, self.options, sink, stopping).await
+    }
+
+    async fn open_slot(&mut self) -> Result<OpenSlot> {
+        let ottla = self.ottla;
+        let options = self.options;
+        let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
+        let setup = DatabaseSetup::inspect(&mut queries, options).await?;
+        let mut replication = connect(&options.database, ConnectionPurpose::Replication).await?;
+        self.has_connected = true;
+        let server = read_origin(&mut replication, &setup).await?;
+        let sink = self.own_source(&server, &setup).await?;
+        let stored = sink.position()?;
+
+        let setup = take_slot(&mut queries, stored.as_ref(), options).await?;
+        let origin = origin_on(server, &setup);
+        if let Some(stored) = &stored {
+            check_origin(&stored.origin, &origin, options)?;
+            check_timeline(&mut replication, stored, &origin, options).await?;
+        }
+        match stored.as_ref().zip(setup.slot.as_ref()) {
+            Some((stored, slot)) if stored.mark.lsn.0 > 0 => {
+                check_replay(&mut queries, stored, &origin, slot.confirmed, options).await?;
+            }
+            _ => {
+                let replication = &mut replication;
+                let first = FirstStart { ottla, options, setup: &setup, origin, replication, sink };
+                Box::pin(first.complete(stored)).await?;
+            }
+        }
+
+        let publication = escape_identifier(&options.publication()).replace('\'', "''");
+        let start = format!(
+            "START_REPLICATION SLOT \"{}\" LOGICAL 0/0 (proto_version '1', publication_names '{publication}')",
+            options.slot()
+        );
+        replication.query(&start).await?;
+        // Nobody else can move the slot from now on.
+        let setup = DatabaseSetup::inspect(&mut queries, options).await?;
+        let stored = sink.position()?.unwrap_or_default();
+        check_slot(Some(&stored), &setup, options)?;
+        let mark =
+            CommitMark::before(setup.slot.as_ref().map(|slot| slot.confirmed).unwrap_or_default());
+        Ok(OpenSlot {
+            queries,
+            replication,
+            setup,
+            start: RelayPosition { mark, origin, ..stored },
+        })
+    }
+
+    /// Opens the source, or checks that it is still this relay's.
+    async fn own_source(
+        &mut self,
+        origin: &TableOrigin,
+        setup: &DatabaseSetup,
+    ) -> Result<&mut RelaySink<'a>> {
+        let options = self.options;
+        let sink = match self.sink.take() {
+            Some(mut sink) => {
+                sink.check_owner().await?;
+                sink
+            }
+            None => {
+                // A relay with wrong flags must not fence the one with the right ones.
+                let stored =
+                    patiently(async || self.ottla.source_position(&options.name).await).await?;
+                if let Some(stored) = read_position(stored.as_ref(), options)? {
+                    check_origin(&stored.origin, origin, options)?;
+                    if setup.slot.is_none() {
+                        check_slot(Some(&stored), setup, options)?;
+                    }
+                }
+                RelaySink::open(self.ottla, options).await?
+            }
+        };
+        Ok(self.sink.insert(sink))
+    }
+}
+
+/// Checks the slot, ends the connection of a fenced predecessor, and creates a missing publication.
+async fn take_slot(
+    queries: &mut DatabaseConnection,
+    stored: Option<&RelayPosition>,
+    options: &RelayOptions,
+) -> Result<DatabaseSetup> {
+    let setup = DatabaseSetup::inspect(queries, options).await?;
+    check_slot(stored, &setup, options)?;
+    let reader = setup.slot.as_ref().and_then(|slot| slot.reader);
+    let is_predecessor =
+        stored.is_some() && setup.slot.as_ref().is_some_and(|slot| slot.is_read_by_relay);
+    if let Some(reader) = reader {
+        let in_use = format!("slot {} is in use by server process {reader}", options.slot());
+        let terminate = format!("SELECT pg_terminate_backend({reader}, 5000)");
+        if !is_predecessor || queries.query(&terminate).await.is_err() {
+            return Err(OutboxError::transient(in_use));
+        }
+    } else if setup.publication.is_none() {
+        queries.query(&setup.table.publish(&options.publication())).await?;
+    } else {
+        return Ok(setup);
+    }
+    DatabaseSetup::inspect(queries, options).await
+}

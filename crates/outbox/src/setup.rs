@@ -1,0 +1,351 @@
+//! The database's set-up as one query finds it, and its faults.
+
+use serde::Deserialize;
+
+use crate::error::{OutboxError, Result};
+use crate::options::RelayOptions;
+use crate::position::Lsn;
+use crate::postgres::{
+    DatabaseConnection, RELAY_APPLICATION, escape_identifier, escape_literal, text_of,
+};
+
+/// The first version in which one backend can wait for the end of another.
+const VERSION_MIN: u32 = 140_000;
+
+/// It reads the table `given`, and only catalogs that every role may read. `to_jsonb` reaches columns that older versions lack.
+const FACTS: &str = "
+SELECT json_build_object(
+  'server', json_build_object(
+    'version', current_setting('server_version_num')::int,
+    'wal_level', current_setting('wal_level'),
+    'wal_senders_max', current_setting('max_wal_senders')::int,
+    'free_slots', current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots),
+    'is_standby', pg_is_in_recovery(),
+    'wal_end', CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END,
+    'started_us', (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint,
+    'sender_timeout_ms', (SELECT setting::bigint FROM pg_settings WHERE name = 'wal_sender_timeout'),
+    'database', (SELECT oid::bigint FROM pg_database WHERE datname = current_database()),
+    'user', quote_ident(current_user),
+    'binary_types', (SELECT json_agg(oid::bigint) FROM pg_type WHERE typoutput = 'byteaout'::regproc)),
+  'table', (SELECT json_build_object(
+      'oid', c.oid::bigint,
+      'name', format('%I.%I', n.nspname, c.relname),
+      'is_table', c.relkind IN ('r', 'p'),
+      'is_logged', c.relpersistence = 'p' AND NOT EXISTS (
+        SELECT FROM pg_partition_tree(c.oid) tree JOIN pg_class part ON part.oid = tree.relid
+        WHERE part.relpersistence <> 'p' OR part.relkind = 'f'),
+      'has_heirs', c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
+      'may_select', has_table_privilege(c.oid, 'SELECT'),
+      'may_delete', has_table_privilege(c.oid, 'DELETE'),
+      'may_publish', pg_has_role(c.relowner, 'USAGE') AND has_database_privilege(current_database(), 'CREATE'),
+      'columns', (SELECT coalesce(json_agg(json_build_object(
+          'name', attname,
+          'type_oid', atttypid::bigint,
+          'type_name', format_type(atttypid, atttypmod),
+          'is_key', EXISTS (SELECT FROM pg_constraint
+            WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey))) ORDER BY attnum), '[]')
+        FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''))
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = given.relation),
+  'publication', (SELECT json_build_object(
+      'has_inserts', p.pubinsert,
+      'membership', coalesce(
+        (SELECT oid FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = given.relation), p.oid)::bigint,
+      'entry', (SELECT to_jsonb(t) FROM pg_publication_tables t
+        JOIN pg_namespace n ON n.nspname = t.schemaname
+        JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+        WHERE t.pubname = p.pubname AND c.oid = given.relation))
+    FROM pg_publication p WHERE p.pubname = given.publication),
+  'slot', (SELECT json_build_object(
+      'is_suitable', coalesce(s.plugin = 'pgoutput' AND s.database = current_database(), false),
+      'is_invalid', coalesce(s.wal_status = 'lost', false) OR to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL,
+      'confirmed', coalesce(s.confirmed_flush_lsn - '0/0', 0),
+      'restart', s.restart_lsn - '0/0',
+      'room_bytes', s.safe_wal_size,
+      'reader', s.active_pid,
+      'is_read_by_relay', EXISTS (SELECT FROM pg_stat_activity
+        WHERE pid = s.active_pid AND application_name = given.application))
+    FROM pg_replication_slots s WHERE s.slot_name = given.slot))
+FROM given";
+
+/// The result of [`FACTS`].
+#[derive(Debug, Deserialize)]
+struct FoundFacts {
+    server: ServerFacts,
+    table: Option<TableFacts>,
+    publication: Option<PublicationFacts>,
+    slot: Option<SlotFacts>,
+}
+
+/// A set-up without faults.
+#[derive(Debug)]
+pub(crate) struct DatabaseSetup {
+    pub server: ServerFacts,
+    pub table: TableFacts,
+    /// `None`: the relay can create it.
+    pub publication: Option<PublicationFacts>,
+    pub slot: Option<SlotFacts>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct ServerFacts {
+    version: u32,
+    wal_level: String,
+    wal_senders_max: u32,
+    free_slots: i64,
+    is_standby: bool,
+    pub wal_end: Lsn,
+    pub started_us: u64,
+    /// 0: none.
+    pub sender_timeout_ms: u64,
+    pub database: u32,
+    /// As SQL spells it.
+    pub user: String,
+    /// `bytea` and its domains.
+    pub binary_types: Vec<u32>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct TableFacts {
+    pub oid: u32,
+    /// With its schema, as SQL spells it.
+    pub name: String,
+    is_table: bool,
+    is_logged: bool,
+    has_heirs: bool,
+    pub may_select: bool,
+    may_delete: bool,
+    may_publish: bool,
+    /// Without the generated ones, which logical decoding leaves out.
+    pub columns: Vec<ColumnFacts>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct ColumnFacts {
+    pub name: String,
+    pub type_oid: u32,
+    pub type_name: String,
+    /// Whether it is a part of the primary key.
+    is_key: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct PublicationFacts {
+    has_inserts: bool,
+    pub membership: u32,
+    entry: Option<PublicationEntry>,
+}
+
+/// The table's row of `pg_publication_tables`.
+#[derive(Debug, Deserialize)]
+struct PublicationEntry {
+    attnames: Option<Vec<String>>,
+    rowfilter: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct SlotFacts {
+    is_suitable: bool,
+    is_invalid: bool,
+    pub confirmed: Lsn,
+    /// The oldest WAL that it retains.
+    restart: Option<Lsn>,
+    /// The WAL that may still be written before it is invalidated. `None`: no limit.
+    pub room_bytes: Option<i64>,
+    /// The server process that has it open.
+    pub reader: Option<u32>,
+    pub is_read_by_relay: bool,
+}
+
+impl TableFacts {
+    pub fn key_columns(&self) -> impl Iterator<Item = &ColumnFacts> {
+        self.columns.iter().filter(|column| column.is_key)
+    }
+
+    /// The statement that creates a publication of its inserts.
+    pub fn publish(&self, publication: &str) -> String {
+        format!(
+            "CREATE PUBLICATION {} FOR TABLE {} WITH (publish = 'insert', publish_via_partition_root = true)",
+            escape_identifier(publication),
+            self.name
+        )
+    }
+}
+
+impl DatabaseSetup {
+    /// Reads the set-up. The error has a line for each of its faults.
+    pub async fn inspect(
+        connection: &mut DatabaseConnection,
+        options: &RelayOptions,
+    ) -> Result<Self> {
+        let sql = format!(
+            "WITH given AS (SELECT to_regclass({})::oid AS relation, {}::name AS publication, \
+             {}::name AS slot, {}::text AS application) {FACTS}",
+            escape_literal(&options.table),
+            escape_literal(&options.publication()),
+            escape_literal(&options.slot()),
+            escape_literal(RELAY_APPLICATION),
+        );
+        let rows = connection.query(&sql).await.map_err(|error| match error.sql_state() {
+            "42602" | "42601" | "0A000" => error.with_advice("check the spelling of --table"),
+            "42703" | "42883" => error.with_advice("the relay needs PostgreSQL 14 or newer"),
+            _ => error,
+        })?;
+        let found: FoundFacts = serde_json::from_str(&text_of::<String>(&rows, 0)?)
+            .map_err(|error| OutboxError::malformed(&format!("catalog ({error})")))?;
+        let mut faults = found.server.faults();
+        faults.extend(found.slot_fault(options));
+        match &found.table {
+            Some(table) if table.is_table => {
+                faults.extend(table_faults(table, &found.server.user, options));
+                faults.extend(found.publication_fault(table, options));
+            }
+            _ => faults.push(format!(
+                "{} has no table {}; create it, or pass --table as SQL spells it, such as 'shop.\"Outbox\"'",
+                options.database, options.table
+            )),
+        }
+        let FoundFacts { server, table, publication, slot } = found;
+        match table.filter(|_| faults.is_empty()) {
+            Some(table) => Ok(Self { server, table, publication, slot }),
+            None => Err(OutboxError::fault(faults.join("\n"))),
+        }
+    }
+
+    /// The bytes of WAL that the server keeps for the slot.
+    pub fn retained_bytes(&self) -> Option<u64> {
+        Some(self.server.wal_end.0.saturating_sub(self.slot.as_ref()?.restart?.0))
+    }
+}
+
+impl ServerFacts {
+    fn faults(&self) -> Vec<String> {
+        let restart = "and restart PostgreSQL";
+        let mut faults = Vec::new();
+        if self.version < VERSION_MIN {
+            faults.push("the relay needs PostgreSQL 14 or newer".to_owned());
+        }
+        if self.is_standby {
+            faults.push("the server is a standby; connect to the primary".to_owned());
+        }
+        if self.wal_level != "logical" {
+            faults.push(format!(
+                "wal_level is {}; run ALTER SYSTEM SET wal_level = logical, {restart}",
+                self.wal_level
+            ));
+        }
+        if self.wal_senders_max == 0 {
+            faults.push(format!("max_wal_senders is 0; raise it, {restart}"));
+        }
+        faults
+    }
+}
+
+impl FoundFacts {
+    fn slot_fault(&self, options: &RelayOptions) -> Option<String> {
+        let name = options.slot();
+        match &self.slot {
+            None if self.server.free_slots <= 0 => Some(format!(
+                "no replication slot is free for {name}; drop one, or raise max_replication_slots \
+                 and restart PostgreSQL"
+            )),
+            Some(slot) if !slot.is_suitable => Some(format!(
+                "slot {name} belongs to another database, or lacks the plugin pgoutput; \
+                 pass another --name or --slot"
+            )),
+            Some(slot) if slot.is_invalid => Some(format!(
+                "slot {name} is invalidated, and its WAL is gone (see max_slot_wal_keep_size); \
+                 drop it, {START_AGAIN}"
+            )),
+            _ => None,
+        }
+    }
+
+    fn publication_fault(&self, table: &TableFacts, options: &RelayOptions) -> Option<String> {
+        let name = options.publication();
+        let Some(publication) = &self.publication else {
+            return match self.slot {
+                Some(_) => Some(format!(
+                    "slot {} exists, but publication {name} does not; pass the slot's --publication, \
+                     or drop the slot, {START_AGAIN}",
+                    options.slot()
+                )),
+                None if table.may_publish => None,
+                None => Some(format!(
+                    "publication {name} does not exist, and {} may not create it; run as the table's \
+                     owner: {}",
+                    self.server.user,
+                    table.publish(&name)
+                )),
+            };
+        };
+        let lacks_column = |published: &Vec<String>| {
+            let keys = table.key_columns().filter(|_| options.deletes).map(|key| key.name.as_str());
+            let needed = needed_columns(options).into_iter().map(|(column, _)| column);
+            needed.chain(keys).any(|column| !published.iter().any(|name| name == column))
+        };
+        let flaw = match &publication.entry {
+            None => "lacks the table, or publish_via_partition_root for a partitioned one",
+            Some(_) if !publication.has_inserts => "does not publish inserts",
+            Some(entry) if entry.rowfilter.is_some() => "has a row filter",
+            Some(entry) if entry.attnames.as_ref().is_some_and(lacks_column) => "lacks a column",
+            Some(_) => return None,
+        };
+        Some(format!(
+            "publication {name} does not suit table {}: it {flaw}; a relay for another table needs \
+             its own --name, and a publication as from {}",
+            table.name,
+            table.publish("NAME")
+        ))
+    }
+}
+
+/// The remedy after a gap in the stream.
+pub(crate) const START_AGAIN: &str =
+    "and start under a new --name, which relays all rows that the table has then";
+
+fn table_faults(table: &TableFacts, user: &str, options: &RelayOptions) -> Vec<String> {
+    let name = &table.name;
+    let names: Vec<&str> = table.columns.iter().map(|column| column.name.as_str()).collect();
+    let mut faults = Vec::new();
+    for (column, flag) in needed_columns(options) {
+        if !names.contains(&column) {
+            faults.push(format!(
+                "table {name} has no column {column}, or only a generated one; set {flag} to one of: {}",
+                names.join(", ")
+            ));
+        }
+    }
+    if !table.is_logged {
+        faults.push(format!(
+            "table {name} or a partition of it writes no WAL; run ALTER TABLE ... SET LOGGED"
+        ));
+    }
+    if table.has_heirs {
+        faults.push(format!(
+            "other tables inherit from {name}, and their rows would be missed; use PARTITION BY"
+        ));
+    }
+    if options.deletes && table.key_columns().next().is_none() {
+        faults.push(format!("--delete needs a primary key in table {name}; add one"));
+    }
+    if options.deletes && !(table.may_delete && table.may_select) {
+        faults
+            .push(format!("--delete lacks a right; run: GRANT SELECT, DELETE ON {name} TO {user}"));
+    }
+    faults
+}
+
+/// Each column that must exist, with the flag that names it.
+fn needed_columns(options: &RelayOptions) -> Vec<(&str, &'static str)> {
+    let columns = &options.columns;
+    let mut needed = vec![
+        (columns.id.as_str(), "--id-column"),
+        (columns.key.as_str(), "--key-column"),
+        (columns.payload.as_str(), "--payload-column"),
+    ];
+    needed.extend(columns.event_type.iter().map(|column| (column.as_str(), "--type-column")));
+    needed.extend(columns.headers.iter().map(|header| (header.column.as_str(), "--header")));
+    needed
+        .extend(options.topic.columns.iter().map(|column| (column.as_str(), "the {} of --topic")));
+    needed
+}
