@@ -4,6 +4,7 @@ use prometheus::Registry;
 
 use super::define::{MetricInfo, group};
 use super::handle::{CounterVec, FloatGaugeVec, Gauge, GaugeVec};
+use super::pipelines::PipelineGauges;
 use super::sampled::{SampledMetric, render, sample};
 
 group! {
@@ -24,7 +25,7 @@ group! {
         /// Lower bound on the age of a group's oldest unread record in a topic.
         lag_seconds: GaugeVec<2> = "ottla_group_lag_seconds", labels ["group", "topic"];
         /// Items beyond the limits of `[monitoring]`, by kind: topic, group (with one topic),
-        /// partition, offset, namespace, tag.
+        /// partition, offset, namespace, tag, pipeline.
         omitted: GaugeVec<1> = "ottla_observer_omitted", labels ["kind"];
     }
 }
@@ -110,6 +111,8 @@ pub struct ClusterMetrics {
     pub exporter: ExporterMetrics,
     /// The Iceberg tables.
     pub tables: TableMetrics,
+    /// The pipelines.
+    pub pipelines: PipelineGauges,
     /// Namespaces and tags.
     pub namespaces: NamespaceMetrics,
     registry: Registry,
@@ -122,6 +125,7 @@ impl Default for ClusterMetrics {
             own: NamedMetrics::register(&registry),
             exporter: ExporterMetrics::register(&registry),
             tables: TableMetrics::register(&registry),
+            pipelines: PipelineGauges::register(&registry),
             namespaces: NamespaceMetrics::register(&registry),
             registry,
         }
@@ -145,6 +149,7 @@ impl ClusterMetrics {
             NamedMetrics::inventory(),
             NamespaceMetrics::inventory(),
             TableMetrics::inventory(),
+            PipelineGauges::inventory(),
             ExporterMetrics::inventory(),
         ]
         .concat()

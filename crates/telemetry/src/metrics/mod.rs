@@ -5,7 +5,7 @@
 //! Names begin with `ottla_` (`process_` for values of the operating system) and use base units
 //! (`_seconds`, `_bytes`, `_ratio`). Counters end in `_total`. Label values come from small fixed
 //! sets, so clients cannot add series. The exception is `ottla_client_metric`, whose series have a bound.
-//! Names of topics and groups are only in [`ClusterMetrics`]. Links and pipelines, whose number is bounded, have theirs.
+//! Names of topics and groups are only in [`ClusterMetrics`].
 //!
 //! # Adding a metric
 //!
@@ -59,7 +59,7 @@ pub use memory::MemoryMetrics;
 pub use merge::MergeMetrics;
 pub use monitor::MonitorMetrics;
 pub use object_store::ObjectStoreMetrics;
-pub use pipelines::PipelineMetrics;
+pub use pipelines::{PipelineGauges, PipelineMetrics};
 pub use produce::ProduceMetrics;
 pub use raft::RaftMetrics;
 pub use rpc::RpcMetrics;

@@ -4,8 +4,8 @@ use super::define::group;
 use super::handle::{Counter, CounterVec, GaugeVec};
 
 group! {
-    /// Pipelines. The leader reports the gauges, and the broker that runs an engine the counters.
-    pub struct PipelineMetrics {
+    /// Pipelines, by name.
+    pub struct PipelineGauges {
         /// Instances of a pipeline, by state: running, queued (retried, and waiting for room), failed, completed.
         instances: GaugeVec<3> = "ottla_pipeline_instances", labels ["namespace", "pipeline", "state"];
         /// Instances at a stage, by state: waiting (for a worker), working, retrying, failed.
@@ -20,6 +20,12 @@ group! {
         failing: GaugeVec<2> = "ottla_pipeline_failing", labels ["namespace", "pipeline"];
         /// The time for which a stage has had tasks, and no sign of a worker.
         unserved_seconds: GaugeVec<3> = "ottla_pipeline_stage_unserved_seconds", labels ["namespace", "pipeline", "stage"];
+    }
+}
+
+group! {
+    /// The engines of pipelines at this broker.
+    pub struct PipelineMetrics {
         /// Results and time-outs that this broker's engines have committed, by outcome: completed, error, refused,
         /// timed_out, ignored (a duplicate, or too late).
         attempts: CounterVec<1> = "ottla_pipeline_attempts_total", labels ["outcome"];
