@@ -26,6 +26,8 @@ pub enum BoundedTable {
     Security(SecurityTable),
     /// Documents, which hold the schema registry.
     Documents,
+    /// The documents of transactional ids, as far as the namespace with the most can still add some.
+    OwnedDocuments,
 }
 
 wire_enum!(BoundedTable, "bounded table", {
@@ -38,11 +40,12 @@ wire_enum!(BoundedTable, "bounded table", {
     7 BrokerConfigs,
     8 Security(table),
     9 Documents,
+    10 OwnedDocuments,
 });
 
 impl BoundedTable {
     /// All of them. A revocation is never refused.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Partitions,
         Self::AssignedReplicas,
         Self::TransactionalIds,
@@ -58,6 +61,7 @@ impl BoundedTable {
         Self::Security(SecurityTable::Namespaces),
         Self::Security(SecurityTable::Aliases),
         Self::Documents,
+        Self::OwnedDocuments,
     ];
 }
 
@@ -72,6 +76,7 @@ impl fmt::Display for BoundedTable {
             Self::DeliveryRanges => "unfinished records of share groups",
             Self::BrokerConfigs => "broker configs",
             Self::Documents => "schemas",
+            Self::OwnedDocuments => "sources, steps and pipelines",
             Self::Security(table) => return table.fmt(f),
         })
     }

@@ -9,8 +9,8 @@ use crate::State;
 use crate::limits::{CROWDED_PERCENT, USERS_COUNTED_MAX};
 use crate::semantics::{
     ASSIGNED_REPLICAS_MAX, DELIVERY_RANGES_MAX, DOCUMENTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX,
-    OPEN_TRANSACTIONS_BYTES_MAX, PARTITIONS_MAX, SECURITY_TABLE_BYTES_MAX, SHARE_PARTITIONS_MAX,
-    TRANSACTIONAL_IDS_BYTES_MAX,
+    OPEN_TRANSACTIONS_BYTES_MAX, OWNED_BYTES_MAX, PARTITIONS_MAX, SECURITY_TABLE_BYTES_MAX,
+    SHARE_PARTITIONS_MAX, TRANSACTIONAL_IDS_BYTES_MAX,
 };
 use crate::tables::table::Table as _;
 
@@ -43,6 +43,11 @@ impl State {
                 of(self.entity_configs.text_bytes() as usize, ENTITY_CONFIGS_BYTES_MAX)
             }
             BoundedTable::Documents => of(self.documents.memory_bytes(), DOCUMENTS_BYTES_MAX),
+            BoundedTable::OwnedDocuments => {
+                // A namespace must leave as much free as it holds.
+                let needed = self.documents.owned_bytes() + self.documents.most_owned_bytes();
+                of(needed, OWNED_BYTES_MAX).min(100)
+            }
             BoundedTable::Security(table) => {
                 let entries = self.security.counts()[table as usize] as usize;
                 let by_bytes = of(self.security.bytes_of(table), SECURITY_TABLE_BYTES_MAX);
@@ -85,7 +90,9 @@ impl State {
                 }))
             }
             // Not everybody who reads findings may list these.
-            BoundedTable::Security(SecurityTable::Quotas) | BoundedTable::Documents => None,
+            BoundedTable::Security(SecurityTable::Quotas)
+            | BoundedTable::Documents
+            | BoundedTable::OwnedDocuments => None,
             BoundedTable::Security(table) => heaviest(
                 self.security.entries_of(table).map(|entry| (user_of(entry), entry.text_bytes())),
             ),

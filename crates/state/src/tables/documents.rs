@@ -92,6 +92,11 @@ impl DocumentTable {
         self.owned_bytes
     }
 
+    /// The largest part of it that one namespace has.
+    pub(crate) fn most_owned_bytes(&self) -> usize {
+        self.owned_by_namespace.values().copied().max().unwrap_or(0)
+    }
+
     /// The part of it in the namespace of an id.
     pub(crate) fn owned_bytes_beside(&self, owner: OwnerKeys<'_>) -> usize {
         self.owned_by_namespace.get(NamespaceName::prefix_in(owner.0)).copied().unwrap_or(0)

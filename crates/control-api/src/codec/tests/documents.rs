@@ -19,7 +19,9 @@ pub(super) fn results() -> Vec<QueryResult> {
     let found = vec![vec![entry]];
     let page = DocumentPage { applied: AppliedIndex(301), losses: 2, found, is_cut: true };
     let crowded = CrowdedTable { table: BoundedTable::Documents, percent: 81, main_user: None };
-    vec![QueryResult::Documents(page), QueryResult::CrowdedTables(vec![crowded])]
+    let owned = CrowdedTable { table: BoundedTable::OwnedDocuments, ..crowded.clone() };
+    let crowded = [crowded, owned].map(|table| QueryResult::CrowdedTables(vec![table]));
+    [QueryResult::Documents(page)].into_iter().chain(crowded).collect()
 }
 
 pub(super) fn replies() -> Vec<CommandReply> {

@@ -1,6 +1,7 @@
 //! The documents of a transactional id, and their change with a commit.
 
 use bytes::Bytes;
+use ottla_control_api::BoundedTable;
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::{OwnerHead, OwnerKeys};
 
@@ -207,7 +208,9 @@ fn a_full_id_leaves_the_transaction_open_and_a_namespace_leaves_room_for_the_nex
         fixture.state.documents.owned_bytes().div_ceil(1 << 20)
     };
     assert_eq!(fill("b"), (OWNED_BYTES_MAX >> 20) / 2);
-    assert_eq!(fill("~ottla~red~"), 95);
+    assert_eq!(fill("~ottla~red~"), (OWNED_BYTES_MAX >> 20) * 3 / 4);
+    let crowded = fixture.state.crowded_tables().remove(0);
+    assert_eq!((crowded.table, crowded.percent), (BoundedTable::OwnedDocuments, 100));
     let longer = OwnedChange::new("", version).put("position", "a few bytes");
     assert!(fixture.change_owned("a", longer).is_ok(), "an id has the rest of its last step");
 }
