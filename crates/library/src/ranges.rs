@@ -1,0 +1,183 @@
+//! Fetches ranges of offsets for `ottla-steps`. Unlike a reader, it keeps no positions and never passes deleted records.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use ottla_model::{PartitionId, PartitionIndex, TopicId};
+use ottla_wire::batch;
+use ottla_wire::fetched::{AbortedProducers, end_of};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::cursor::Cursor;
+use crate::error::{Error, ErrorKind, Result, incomplete};
+use crate::handle::Ottla;
+use crate::limits::{FETCH_WAIT_MAX, PARTITIONS_INTERVAL, POLL_BYTES};
+use crate::link::Retries;
+use crate::options::{ReadOptions, Start};
+use crate::record::{PartitionKey, RecordDecoder, StoredRecord};
+use crate::source::FetchedPart;
+
+/// One incarnation of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RangeTopic {
+    /// Its name.
+    pub name: Arc<str>,
+    /// A recreated topic has another one.
+    pub id: TopicId,
+    /// The number of its partitions.
+    pub partitions: i32,
+}
+
+impl RangeTopic {
+    /// Its partitions, in order.
+    pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        let topic = self.id;
+        (0..self.partitions).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
+    }
+}
+
+/// Offsets of one partition.
+#[derive(Clone, Debug)]
+pub struct RangeToFetch {
+    /// The name that its records get.
+    pub topic: Arc<str>,
+    /// The partition.
+    pub partition: PartitionId,
+    /// Records outside of these are left out.
+    pub offsets: Range<i64>,
+}
+
+/// The result of a fetch for one range.
+pub enum FetchedRange {
+    /// A part from its start on, which may be empty.
+    Records {
+        /// All committed records before `next`.
+        records: Vec<StoredRecord>,
+        /// The offset at which the next fetch continues.
+        next: i64,
+    },
+    /// The partition lacks the first offset.
+    OutOfRange,
+    /// No topic has the id.
+    TopicDeleted,
+}
+
+/// One connection that reads committed records.
+pub struct RangeFetcher {
+    cursor: Cursor,
+    looked_at: Instant,
+    ottla: Ottla,
+}
+
+impl RangeFetcher {
+    /// It connects to a leader of this topic, and reads all topics there.
+    pub fn new(ottla: &Ottla, topic: &str) -> Self {
+        let cursor = Cursor::new(ottla.instance(), topic, ReadOptions::default());
+        Self { cursor, looked_at: Instant::now(), ottla: ottla.clone() }
+    }
+
+    /// Looks a topic up.
+    pub async fn topic(&mut self, name: &str, may_create: bool) -> Result<RangeTopic> {
+        let look_up = self.cursor.source.topics(Some(name), may_create);
+        let topic = self.ottla.instance().run(look_up).await?.pop().ok_or_else(incomplete)?;
+        self.looked_at = Instant::now();
+        let id = TopicId(topic.id.as_u128());
+        Ok(RangeTopic { name: name.into(), id, partitions: topic.partitions })
+    }
+
+    /// Whether the last look-up is old enough to look for new partitions.
+    pub fn is_look_up_due(&self) -> bool {
+        self.looked_at.elapsed() >= PARTITIONS_INTERVAL
+    }
+
+    /// The offset of each partition at a start.
+    pub async fn offsets(&mut self, topic: &RangeTopic, start: Start) -> Result<Vec<i64>> {
+        let keys: Vec<_> = topic.partition_ids().map(|id| key_of(&topic.name, id)).collect();
+        self.ottla.instance().run(self.cursor.find(&keys, start)).await
+    }
+
+    /// Returns a result for each range, after half a second at most if there are no records. The first ranges have priority.
+    pub async fn fetch(
+        &mut self,
+        ranges: &[RangeToFetch],
+        partition_bytes: usize,
+    ) -> Result<Vec<FetchedRange>> {
+        let ottla = self.ottla.clone();
+        let repeat = async {
+            // The caller may suspend a fetch for long, so the timeout counts from the first failure.
+            let mut retries = None;
+            loop {
+                let error = match self.fetch_once(ranges, partition_bytes.min(POLL_BYTES)).await {
+                    Ok(fetched) => return Ok(fetched),
+                    Err(error) => error,
+                };
+                self.cursor.source.link.disconnect();
+                let timeout = ottla.instance().timeout;
+                retries.get_or_insert_with(|| Retries::new(timeout)).pause(error).await?;
+            }
+        };
+        ottla.instance().run(repeat).await
+    }
+
+    async fn fetch_once(
+        &mut self,
+        ranges: &[RangeToFetch],
+        partition_bytes: usize,
+    ) -> Result<Vec<FetchedRange>> {
+        let start_of =
+            |range: &RangeToFetch| (key_of(&range.topic, range.partition), range.offsets.start);
+        let wanted: Vec<_> = ranges.iter().map(start_of).collect();
+        let deadline = Instant::now() + FETCH_WAIT_MAX;
+        let parts = self.cursor.source.fetch_within(&wanted, deadline, partition_bytes).await?;
+        let mut decoder = RecordDecoder::default();
+        let mut fetched = Vec::new();
+        for ((range, (key, _)), part) in ranges.iter().zip(&wanted).zip(parts) {
+            fetched.push(match part {
+                FetchedPart::Batches(bytes, aborted) => {
+                    decode(&mut decoder, key, &range.offsets, &bytes, aborted)?
+                }
+                FetchedPart::OutOfRange | FetchedPart::DeletedUntil(_) => FetchedRange::OutOfRange,
+                FetchedPart::Failed(error) if error.kind() == ErrorKind::NotFound => {
+                    FetchedRange::TopicDeleted
+                }
+                FetchedPart::Failed(error) => return Err(error),
+            });
+        }
+        Ok(fetched)
+    }
+}
+
+/// Waits until an instance closes. Returns the error that its operations have from then on.
+pub async fn until_closed(ottla: &Ottla) -> Error {
+    let ended: Result<()> = ottla.instance().run(std::future::pending()).await;
+    ended.err().unwrap_or_else(Error::closed)
+}
+
+fn key_of(topic: &Arc<str>, partition: PartitionId) -> PartitionKey {
+    let topic_id = Uuid::from_u128(partition.topic.0);
+    PartitionKey { topic_id, index: partition.index.0, topic: Arc::clone(topic) }
+}
+
+fn decode(
+    decoder: &mut RecordDecoder,
+    key: &PartitionKey,
+    offsets: &Range<i64>,
+    bytes: &[u8],
+    aborted: Vec<(i64, i64)>,
+) -> Result<FetchedRange> {
+    let mut aborted = AbortedProducers::new(aborted);
+    let mut next = offsets.start;
+    for batch in batch::walk(bytes) {
+        if decoder.is_full() || next >= offsets.end {
+            break;
+        }
+        let (header, batch) = batch.map_err(|error| key.damage(&error))?;
+        if !aborted.is_aborted(&header) {
+            let wanted = next..offsets.end;
+            decoder.add(key, batch, |offset| wanted.contains(&offset).then_some(0))?;
+        }
+        next = end_of(&header).clamp(next, offsets.end);
+    }
+    Ok(FetchedRange::Records { records: std::mem::take(&mut decoder.records), next })
+}

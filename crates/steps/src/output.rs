@@ -1,0 +1,402 @@
+//! An output: each record of a step is stored once, however often the engine repeats the step.
+//!
+//! A write is one transaction, which also stores the count and the digest of its step so far. A repeated step discards
+//! that many records. So a crash leaves whole writes, and the repetition appends the rest. A step without writes costs
+//! nothing, and no transaction is open between two writes.
+//!
+//! After a failed or cancelled write the output has no producer. The next one reads the documents, which are the only truth.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use ottla_library::owned::{self, OwnedDocuments, OwnedOutcome};
+use ottla_library::ranges::{RangeFetcher, RangeTopic};
+use ottla_library::{ErrorKind, Ottla, Producer, ProducerOptions, Record, Result};
+
+use crate::config::StepOutputConfig;
+use crate::documents::{EndpointHead, HEAD_KEY, StepDocument, TOPICS_KEY, step_key};
+use crate::limits::{ATTEMPTS_MAX, STEPS_MAX};
+use crate::store::{EndpointName, EndpointStore, steps_in};
+use crate::tally::RecordTally;
+
+/// A sign that the engine is not deterministic. It is also logged. The stored records stay as they are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StepWarning {
+    /// The discarded records differ from those that were written for this step before.
+    Differs(u64),
+    /// This step has ended with fewer records than before.
+    Fewer(u64),
+    /// This step has more records than before. They are dropped, because a later step is written.
+    Dropped(u64),
+}
+
+impl fmt::Display for StepWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Differs(step) => write!(f, "step {step} has other records than before"),
+            Self::Fewer(step) => write!(f, "step {step} has fewer records than before"),
+            Self::Dropped(step) => write!(
+                f,
+                "step {step} has more records than before; they are dropped, because a later \
+                 step is written"
+            ),
+        }
+    }
+}
+
+/// The result of a write.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StepReceipt {
+    /// The records that it has stored, which are its last ones.
+    pub appended: usize,
+    /// The others.
+    pub discarded: usize,
+    /// Its warnings.
+    pub warnings: Vec<StepWarning>,
+}
+
+/// The step that the engine is writing, with its records since the last `start_step`.
+#[derive(Clone, Copy, Debug)]
+struct CurrentStep {
+    step: u64,
+    tally: RecordTally,
+}
+
+/// The stored steps of an output.
+#[derive(Default)]
+struct WrittenSteps {
+    first: u64,
+    /// Only steps with records.
+    tallies: BTreeMap<u64, RecordTally>,
+}
+
+impl WrittenSteps {
+    fn decode(endpoint: &EndpointName, documents: &OwnedDocuments) -> Result<Self> {
+        let head: EndpointHead = endpoint.decode(documents, HEAD_KEY)?;
+        let mut tallies = BTreeMap::new();
+        for step in steps_in(documents) {
+            tallies.insert(step, endpoint.decode(documents, &step_key(step))?);
+        }
+        Ok(Self { first: head.steps.start, tallies })
+    }
+
+    fn tally(&self, step: u64) -> RecordTally {
+        self.tallies.get(&step).copied().unwrap_or_default()
+    }
+
+    /// Whether these steps lack nothing of earlier ones.
+    fn follow(&self, earlier: &Self) -> bool {
+        let mut kept = earlier.tallies.range(self.first..);
+        self.first >= earlier.first && kept.all(|(step, had)| self.tally(*step).count >= had.count)
+    }
+
+    /// Decides the fate of the next records of a step, and adds them to its tally.
+    fn judge(&self, current: &mut CurrentStep, records: &[Record]) -> StepReceipt {
+        let stored = self.tally(current.step);
+        let mut receipt = StepReceipt::default();
+        let mut surplus = 0;
+        for record in records {
+            current.tally.add_written(record);
+            surplus += usize::from(current.tally.count > stored.count);
+            if current.tally.count == stored.count && current.tally != stored {
+                receipt.warnings.push(StepWarning::Differs(current.step));
+            }
+        }
+        match self.tallies.range(current.step + 1..).next() {
+            None => receipt.appended = surplus,
+            Some(_) if surplus > 0 => receipt.warnings.push(StepWarning::Dropped(current.step)),
+            Some(_) => {}
+        }
+        receipt.discarded = records.len() - receipt.appended;
+        receipt
+    }
+}
+
+/// Writes numbered steps to a topic. Its readers need `read_committed`. Any operation may be cancelled and repeated.
+pub struct StepOutput {
+    store: EndpointStore,
+    written: WrittenSteps,
+    current: Option<CurrentStep>,
+    producer: Option<Producer>,
+    options: ProducerOptions,
+    topic: RangeTopic,
+    fetcher: RangeFetcher,
+    changes: Vec<String>,
+    ottla: Ottla,
+}
+
+impl StepOutput {
+    pub(crate) async fn open(
+        ottla: &Ottla,
+        endpoint: EndpointName,
+        config: StepOutputConfig,
+    ) -> Result<Self> {
+        let options = ProducerOptions::transactional(&*endpoint.name).compression(config.codec);
+        let mut store = EndpointStore::new(ottla, endpoint.clone());
+        let mut fetcher = RangeFetcher::new(ottla, &config.topic);
+        let mut producer = None;
+        for _ in 0..ATTEMPTS_MAX {
+            let documents = store.read_any().await?;
+            let topic = fetcher.topic(&config.topic, documents.is_none()).await?;
+            let mut written = WrittenSteps::default();
+            let mut changes = Vec::new();
+            if let Some(documents) = &documents {
+                written = WrittenSteps::decode(&endpoint, documents)?;
+                changes = compare(&endpoint, &endpoint.decode(documents, TOPICS_KEY)?, &topic)?;
+            }
+            if producer.is_none() {
+                // It aborts the predecessor's write. One that has committed meanwhile causes a conflict.
+                producer = Some(ottla.producer_with(options.clone()).await?);
+            }
+            let change = store.change_with_head(written.first..written.first);
+            if store.apply(&change.put(TOPICS_KEY, topic.encode())).await? {
+                changes.iter().for_each(|change| tracing::info!("{endpoint}: {change}"));
+                return Ok(Self {
+                    store,
+                    written,
+                    current: None,
+                    producer,
+                    options,
+                    topic,
+                    fetcher,
+                    changes,
+                    ottla: ottla.clone(),
+                });
+            }
+        }
+        Err(endpoint.contended())
+    }
+
+    /// Begins a step, or begins it again. Returns a warning if the step before has ended with fewer records than it had.
+    ///
+    /// # Errors
+    /// [`ErrorKind::NotFound`] when the step has expired.
+    pub fn start_step(&mut self, step: u64) -> Result<Option<StepWarning>> {
+        self.store.endpoint.check_number(step)?;
+        self.check_unexpired(step)?;
+        let ended = self.current.replace(CurrentStep { step, tally: RecordTally::default() });
+        let is_short = |ended: &CurrentStep| {
+            ended.step < step && ended.tally.count < self.written.tally(ended.step).count
+        };
+        let warning = ended.filter(is_short).map(|ended| StepWarning::Fewer(ended.step));
+        self.log(warning.as_slice());
+        Ok(warning)
+    }
+
+    /// Writes the next records of the step, all or none. Readers see them when it returns.
+    ///
+    /// As many records as the step has had before are discarded. More are appended, unless a later step is written.
+    ///
+    /// # Errors
+    /// The write then does not count. After [`ErrorKind::Unavailable`] it may be stored: repeat it, or the whole step.
+    pub async fn write(
+        &mut self,
+        records: impl IntoIterator<Item = Record>,
+    ) -> Result<StepReceipt> {
+        let records: Vec<Record> = records.into_iter().collect();
+        Box::pin(self.write_all(&records)).await
+    }
+
+    /// Waits until a restore keeps all writes. An engine calls it before a checkpoint.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Conflict`] when a restore has already undone some.
+    pub async fn flush(&mut self) -> Result<()> {
+        for _ in 0..ATTEMPTS_MAX {
+            let store = &mut self.store;
+            if store.client.await_archive(&store.endpoint.name, store.version).await? {
+                return Ok(());
+            }
+            self.reload().await?;
+        }
+        Err(self.store.endpoint.contended())
+    }
+
+    /// Forgets the positions of the steps before this one. They cannot be started again.
+    ///
+    /// # Errors
+    /// When the output is fenced.
+    pub async fn expire_step(&mut self, step: u64) -> Result<()> {
+        self.store.endpoint.check_number(step)?;
+        for _ in 0..ATTEMPTS_MAX {
+            if step <= self.written.first {
+                return Ok(());
+            }
+            let expired = self.written.tallies.range(..step).map(|(step, _)| step_key(*step));
+            let change = self.store.change_with_head(step..step);
+            let change = expired.fold(change, |change, key| change.remove(&key));
+            if self.store.apply(&change).await? {
+                let tallies = self.written.tallies.split_off(&step);
+                self.written = WrittenSteps { first: step, tallies };
+                return Ok(());
+            }
+            self.reload().await?;
+        }
+        Err(self.store.endpoint.contended())
+    }
+
+    /// The differences that the opening has found, each with the reason why it is compatible.
+    pub fn changes(&self) -> &[String] {
+        &self.changes
+    }
+
+    async fn write_all(&mut self, records: &[Record]) -> Result<StepReceipt> {
+        let unstarted = || self.store.endpoint.invalid("call `start_step` before the first write");
+        let before = self.current.ok_or_else(unstarted)?;
+        let mut failure = self.store.endpoint.contended();
+        for _ in 0..ATTEMPTS_MAX {
+            let mut current = before;
+            self.check_unexpired(current.step)?;
+            let receipt = self.written.judge(&mut current, records);
+            if receipt.appended > 0 {
+                self.check_room(current.step)?;
+                self.check_topic().await?;
+                let Some(producer) = self.producer.take() else {
+                    self.restart_producer().await?;
+                    continue;
+                };
+                match self.append(producer, current, &records[receipt.discarded..]).await {
+                    Ok(true) => {}
+                    Ok(false) => continue,
+                    // The producer may only have expired. The documents tell.
+                    Err(error) if RENEWABLE.contains(&error.kind()) => {
+                        failure = error;
+                        continue;
+                    }
+                    Err(error) => return Err(self.store.endpoint.with_remedy(error)),
+                }
+            }
+            self.current = Some(current);
+            self.log(&receipt.warnings);
+            return Ok(receipt);
+        }
+        Err(failure)
+    }
+
+    /// Stores records with the tally of their step, and keeps the producer if that succeeds. Returns false after a conflict.
+    async fn append(
+        &mut self,
+        mut producer: Producer,
+        current: CurrentStep,
+        records: &[Record],
+    ) -> Result<bool> {
+        let change = self.store.change().put(&step_key(current.step), current.tally.encode());
+        let outcome = match producer.send(&self.topic.name, records.to_vec()).await {
+            Ok(_) => owned::commit(&mut producer, &change).await,
+            Err(error) => Err(error),
+        };
+        match outcome {
+            Ok(OwnedOutcome::Applied(version)) => {
+                self.store.version = version;
+                self.written.tallies.insert(current.step, current.tally);
+                self.producer = Some(producer);
+                Ok(true)
+            }
+            Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),
+            refused => {
+                // Otherwise the topic's readers would wait for the transaction's timeout.
+                drop(producer.abort().await);
+                refused.map(|_| false)
+            }
+        }
+    }
+
+    /// Reads first, so that a fenced output leaves its successor's producer alone. Reads again behind any commit in flight.
+    async fn restart_producer(&mut self) -> Result<()> {
+        self.reload().await?;
+        let producer = self.ottla.producer_with(self.options.clone()).await?;
+        self.reload().await?;
+        self.producer = Some(producer);
+        Ok(())
+    }
+
+    async fn reload(&mut self) -> Result<()> {
+        let documents = self.store.read_own("").await?;
+        let stored = WrittenSteps::decode(&self.store.endpoint, &documents)?;
+        if !stored.follow(&self.written) {
+            return Err(self.store.endpoint.restored());
+        }
+        self.written = stored;
+        self.store.version = documents.version;
+        Ok(())
+    }
+
+    /// A producer writes by name, and would create a deleted topic again.
+    async fn check_topic(&mut self) -> Result<()> {
+        let topic = self.fetcher.topic(&self.topic.name, false).await?;
+        if topic.id == self.topic.id {
+            return Ok(());
+        }
+        Err(self.store.endpoint.error(ErrorKind::NotFound, recreated(&topic)))
+    }
+
+    fn check_unexpired(&self, step: u64) -> Result<()> {
+        match step < self.written.first {
+            true => Err(self.store.endpoint.expired(step, self.written.first)),
+            false => Ok(()),
+        }
+    }
+
+    fn check_room(&self, step: u64) -> Result<()> {
+        if self.written.tallies.len() < STEPS_MAX || self.written.tallies.contains_key(&step) {
+            return Ok(());
+        }
+        Err(self.store.endpoint.invalid(format_args!(
+            "it has {STEPS_MAX} unexpired steps, which is the bound: make a checkpoint, and call \
+             `expire_step`"
+        )))
+    }
+
+    fn log(&self, warnings: &[StepWarning]) {
+        warnings.iter().for_each(|warning| tracing::warn!("{}: {warning}", self.store.endpoint));
+    }
+}
+
+impl fmt::Debug for StepOutput {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("StepOutput").field(&self.store.endpoint.name).finish()
+    }
+}
+
+/// The errors of a transaction that a new producer may not meet.
+const RENEWABLE: [ErrorKind; 3] = [ErrorKind::Fenced, ErrorKind::Abort, ErrorKind::Other];
+
+fn recreated(topic: &RangeTopic) -> String {
+    format!(
+        "topic {} was deleted and created again, so it lacks the written steps; delete the output \
+         to begin anew",
+        topic.name
+    )
+}
+
+/// The compatible differences between the stored topic and that of the config.
+fn compare(
+    endpoint: &EndpointName,
+    stored: &RangeTopic,
+    topic: &RangeTopic,
+) -> Result<Vec<String>> {
+    let RangeTopic { name, partitions, .. } = topic;
+    if stored.id != topic.id && stored.name == *name {
+        return Err(endpoint.incompatible(recreated(topic)));
+    }
+    if stored.id != topic.id {
+        return Err(endpoint.incompatible(format_args!(
+            "they are in topic {}, and not in {name}; give the output another name",
+            stored.name
+        )));
+    }
+    let mut changes = Vec::new();
+    if stored.name != *name {
+        changes.push(format!("topic {} is now named {name}: it is the same topic", stored.name));
+    }
+    if stored.partitions != *partitions {
+        changes.push(format!(
+            "topic {name} has {partitions} partitions instead of {}: steps are counted across \
+             partitions, but a key may move to another one",
+            stored.partitions
+        ));
+    }
+    Ok(changes)
+}
