@@ -1,7 +1,7 @@
 //! The stable library interface: topics for a program, a node, backup and restore.
 //!
 //! [`open`] runs Ottla in this process, and [`connect`] gives the same interface to a cluster. [`blocking`] has both
-//! without `async`. `docs/library.md` is the manual.
+//! without `async`. `docs/library.md` is the manual. [`StepFactory`] makes the endpoints of a stream engine.
 //!
 //! [`Node::start`] starts the parts of a node in order, and [`Node::stop`] stops them. A
 //! [`NodeEnvironment`] injects failures for tests.
@@ -15,17 +15,30 @@
 
 mod facade;
 
+/// The same interface for programs without `async`. Each call blocks its thread.
+pub mod blocking {
+    pub use ottla_library::blocking::{
+        Consumer, OrderedSource, Ottla, Producer, Reader, ShareConsumer, SplitReader, connect,
+        connect_with, open, open_with,
+    };
+    pub use ottla_steps::blocking::{StepFactory, StepInput, StepOutput, StepReader};
+}
+
 pub use facade::{
     Node, NodeOptions, OldCluster, RestoredDirectory, StaleCopyCheck, WriteSettings, back_up,
     object_store, restore, restore_without_missing,
 };
 pub use ottla_library::{
-    Bytes, Codec, Consumer, Cut, CutOptions, Error, ErrorKind, Fault, Header, Options, Ottla,
-    PartitionRange, Position, Producer, ProducerOptions, ReadOptions, Reader, Record,
-    ShareConsumer, Split, SplitReader, Start, StoredRecord, Topic, Verdict, blocking, connect,
-    open,
+    AppendReceipt, Bytes, Codec, Consumer, Cut, CutOptions, Error, ErrorKind, Fault, Header,
+    Options, OrderedSource, Ottla, PartitionRange, Position, Producer, ProducerOptions,
+    ReadOptions, Reader, Record, ShareConsumer, SourcePosition, SourceRecord, SourceSummary, Split,
+    SplitReader, Start, StoredRecord, Topic, Verdict, connect, open,
 };
 pub use ottla_model::admin_port::COMMAND_HEADER;
 pub use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
 pub use ottla_node::{ClusterOptions, DRAIN_MAX, NodeEnd, NodeEnvironment, parse_time, utc};
 pub use ottla_operations::{BackupReport, CopyProgress, OldState, Recommitted, RestoreReport};
+pub use ottla_steps::{
+    StepConsumer, StepEndpoint, StepEvent, StepFactory, StepInput, StepInputConfig, StepOutput,
+    StepOutputConfig, StepReader, StepReceipt, StepWarning,
+};
