@@ -21,8 +21,8 @@ scenario() { # command...
 }
 
 # Writes the block of a language in the manual to a file.
-example() { # language file
-  awk -v fence="\`\`\`$1" '/^```/ { is_inside = $0 == fence; next } is_inside' "$root/docs/languages.md" >"$2"
+example() { # language file [page]
+  awk -v fence="\`\`\`$1" '/^```/ { is_inside = $0 == fence; next } is_inside' "$root/docs/${3:-languages}.md" >"$2"
   test -s "$2"
 }
 
@@ -70,10 +70,12 @@ test_python() {
   local python=$tools/deploy-tests/bin/python
   "$python" -m pip install --quiet --no-index --no-compile --target from-wheel "$packages"/*.whl
   export PYTHONPATH=$PWD/from-wheel
-  cp "$here"/{scenario,test_host}.py .
+  cp "$here"/{scenario,test_host,test_steps}.py .
   scenario "$python" -X utf8 scenario.py
   example python test_example.py
-  "$python" -m pytest -q -p no:cacheprovider --basetemp=temporary test_host.py test_example.py
+  "$python" -m pytest -q -p no:cacheprovider --basetemp=temporary test_host.py test_steps.py test_example.py
+  example python steps_example.py steps
+  prints 'step 0: appended 0, discarded 2' "$python" steps_example.py
 
   # The repository has the files of the work tree that the backend reads.
   git init --quiet repository

@@ -8,6 +8,7 @@ from ._errors import (
     AlreadyExistsError,
     BusyError,
     ClosedError,
+    ConflictError,
     DeniedError,
     FencedError,
     InvalidError,
@@ -18,19 +19,24 @@ from ._errors import (
 from ._handles import Consumer, Producer, Reader, ShareConsumer
 from ._instance import Broker, Ottla, connect, open
 from ._native import version
+from ._sources import AppendReceipt, OrderedSource, SourceRecord
+from ._steps import StepConsumer, StepInput, StepOutput, StepReceipt, StepWarning
 from ._values import PartitionRange, Position, Record, StoredRecord, Verdict
 
 __all__ = [
     "AbortError",
     "AlreadyExistsError",
+    "AppendReceipt",
     "Broker",
     "BusyError",
     "ClosedError",
+    "ConflictError",
     "Consumer",
     "DeniedError",
     "FencedError",
     "InvalidError",
     "NotFoundError",
+    "OrderedSource",
     "Ottla",
     "OttlaError",
     "PartitionRange",
@@ -39,6 +45,12 @@ __all__ = [
     "Reader",
     "Record",
     "ShareConsumer",
+    "SourceRecord",
+    "StepConsumer",
+    "StepInput",
+    "StepOutput",
+    "StepReceipt",
+    "StepWarning",
     "StoredRecord",
     "UnavailableError",
     "Verdict",

@@ -19,7 +19,7 @@ class InvalidError(OttlaError, ValueError):
 
 
 class NotFoundError(OttlaError):
-    """The topic or partition does not exist."""
+    """The topic, the partition or the step does not exist."""
 
 
 class AlreadyExistsError(OttlaError):
@@ -50,6 +50,10 @@ class ClosedError(OttlaError):
     """The handle is closed, or this process is the child of a fork."""
 
 
+class ConflictError(OttlaError):
+    """A source has another position, or a restore has moved it or a step endpoint back."""
+
+
 BY_CODE: dict[int, type[OttlaError]] = {
     1: InvalidError,
     2: NotFoundError,
@@ -60,4 +64,5 @@ BY_CODE: dict[int, type[OttlaError]] = {
     7: FencedError,
     8: AbortError,
     9: ClosedError,
+    11: ConflictError,
 }

@@ -7,10 +7,13 @@ from typing import Literal, NamedTuple, TypeVar
 from . import _native as native
 from ._handles import Consumer, Handle, Producer, Reader, ShareConsumer
 from ._native import Settings, c_options, c_texts, milliseconds, text
+from ._sources import OrderedSource, read_position
+from ._steps import StepInput, StepOutput
 from ._values import PartitionRange
 
 Api = Literal["kafka", "registry", "rest"]
 Start = Literal["earliest", "latest"]
+Compression = Literal["none", "gzip", "snappy", "lz4", "zstd"]
 Child = TypeVar("Child", bound=Handle)
 
 
@@ -80,7 +83,7 @@ class Ottla(Handle):
     def producer(
         self,
         *,
-        compression: Literal["none", "gzip", "snappy", "lz4", "zstd"] | None = None,
+        compression: Compression | None = None,
         transactional_id: str | None = None,
         transaction_timeout: float | None = None,
     ) -> Producer:
@@ -120,6 +123,47 @@ class Ottla(Handle):
     def share_consumer(self, group: str, topics: str | Iterable[str]) -> ShareConsumer:
         """Joins a share group. A new one begins at the end, unless its share.auto.offset.reset is earliest."""
         return self._child(ShareConsumer, "share_consumer", text(group), c_texts(names(topics)))
+
+    def open_source(self, name: str) -> OrderedSource:
+        """Opens a source of ordered appends, and fences its predecessor."""
+        return self._child(OrderedSource, "open_source", text(name))
+
+    def source_position(self, name: str) -> int | None:
+        """The last position of a source, if it has one. This fences nobody."""
+        return native.call("source_position", read_position, self._handle, text(name))
+
+    def delete_source(self, name: str) -> None:
+        """Deletes a source with its position."""
+        self._run("delete_source", text(name))
+
+    def step_input(
+        self,
+        name: str,
+        topics: str | Iterable[str],
+        *,
+        start: Start | None = None,
+        offset: int | None = None,
+        time: int | None = None,
+        first_step: int | None = None,
+        records_max: int | None = None,
+        skip_deleted: bool = False,
+    ) -> StepInput:
+        """Opens an input of durable steps, and fences its predecessor. InvalidError says why a config is not compatible."""
+        begin: Settings = {"start": start, "offset": offset, "time": time, "first_step": first_step}
+        options = c_options(begin, {"records_max": records_max, "skip_deleted": skip_deleted})
+        return self._child(StepInput, "step_input", text(name), c_texts(names(topics)), options)
+
+    def step_output(self, name: str, topic: str, *, compression: Compression | None = None) -> StepOutput:
+        """Opens an output of durable steps, as step_input opens an input."""
+        return self._child(StepOutput, "step_output", text(name), text(topic), c_options({"compression": compression}))
+
+    def step_endpoints(self) -> list[str]:
+        """The names of all step inputs and outputs, whether they are open or not."""
+        return native.call("step_endpoints", native.notes, self._handle)
+
+    def delete_step_endpoint(self, name: str) -> None:
+        """Deletes an endpoint with its steps and holds."""
+        self._run("delete_step_endpoint", text(name))
 
     def inject(
         self,

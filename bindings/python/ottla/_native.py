@@ -63,6 +63,11 @@ class CResult(Structure):
         ("registry_url", c_char_p),
         ("rest_url", c_char_p),
         ("admin_url", c_char_p),
+        ("event", c_int64),
+        ("appended", c_int64),
+        ("discarded", c_int64),
+        ("position", c_int64),
+        ("notes", POINTER(c_char_p)),
     )
 
 
@@ -79,14 +84,15 @@ def version() -> str:
     return str(library.ottla_version().decode())
 
 
-def call(name: str, read: Callable[[CResult], T], *arguments: Argument) -> T:
-    """Runs ottla_NAME, and reads its result. An exception of a signal handler cancels it."""
+def call(name: str, read: Callable[[CResult], T], *arguments: Argument, check: Callable[[], object] | None = None) -> T:
+    """Runs ottla_NAME, and reads its result. An exception of a signal handler or of check, between two waits, cancels it."""
     function = getattr(library, f"ottla_{name}")
     function.restype = c_uint64
     started = function(*map(c_argument, arguments))
     try:
         while not (pointer := library.ottla_wait(started, WAIT_SLICE_MS)):
-            pass
+            if check:
+                check()
         if not pointer.contents.error:
             return read(pointer.contents)
         error = error_of(pointer.contents)
@@ -210,6 +216,13 @@ def nothing(result: CResult) -> None:
 
 def handle(result: CResult) -> int:
     return int(result.handle)
+
+
+def notes(result: CResult) -> list[str]:
+    found: list[str] = []
+    while (note := result.notes[len(found)]) is not None:
+        found.append(note.decode())
+    return found
 
 
 def positions(result: CResult) -> list[Position]:

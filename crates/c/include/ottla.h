@@ -23,7 +23,7 @@
 extern "C" {
 #endif
 
-/* An instance, a producer, a reader, a consumer or a share consumer. No value is used twice, and 0 is none. */
+/* An instance, or any producer, reader, consumer, source or endpoint. No value is used twice, and 0 is none. */
 typedef uint64_t ottla_handle;
 /* An operation, and later its result. */
 typedef uint64_t ottla_call;
@@ -40,11 +40,15 @@ enum {
     OTTLA_FENCED = 7,         /* Another producer has the transactional id, or another member the records. */
     OTTLA_ABORT = 8,          /* The transaction has to be aborted. */
     OTTLA_CLOSED = 9,
-    OTTLA_OTHER = 10
+    OTTLA_OTHER = 10,
+    OTTLA_CONFLICT = 11       /* A source has another position, or a restore has moved it or a step endpoint back. */
 };
 
 /* The verdicts of ottla_acknowledge. */
 enum { OTTLA_ACCEPT = 1, OTTLA_RELEASE = 2, OTTLA_REJECT = 3, OTTLA_RENEW = 4 };
+
+/* The values of ottla_result.event, in their order. The last is followed by 0. */
+enum { OTTLA_STEP_RECORDS = 1, OTTLA_STEP_FULL = 2, OTTLA_STEP_END = 3, OTTLA_STEP_DURABLE = 4 };
 
 /* Bytes without a terminator. NULL data is Kafka's null, which differs from a length of 0. */
 typedef struct {
@@ -100,6 +104,12 @@ typedef struct {
     const char *registry_url;
     const char *rest_url;
     const char *admin_url;
+    /* Those of sources and step endpoints. */
+    int64_t event;
+    int64_t appended;         /* The records that were stored. */
+    int64_t discarded;        /* The records that were not. */
+    int64_t position;         /* -1 for a source without one. */
+    const char *const *notes; /* A list of texts. */
 } ottla_result;
 
 const char *ottla_version(void);
@@ -168,6 +178,51 @@ ottla_call ottla_rewind(ottla_handle consumer);
 
 /* Gives a verdict on records of a share consumer, of which only topic, partition and offset are read. */
 ottla_call ottla_acknowledge(ottla_handle share_consumer, const ottla_record *records, int64_t count, int64_t verdict);
+
+/* Opens a source of ordered appends, and fences its predecessor. Positions are numbers from 0 on. */
+ottla_call ottla_open_source(ottla_handle instance, const char *name);
+
+/* The result has the position of a source. This fences nobody. */
+ottla_call ottla_source_position(ottla_handle instance, const char *name);
+ottla_call ottla_delete_source(ottla_handle instance, const char *name);
+
+/* Stores the records above the source's position, all or none. Each has its topic, and its position as its offset.
+ * Option: expected=POSITION, or -1 for none. The result has appended, discarded and position. */
+ottla_call ottla_append(ottla_handle source, const ottla_record *records, int64_t count, const char *const *options);
+
+/* Opens an endpoint of durable steps, and fences its predecessor. Options of an input: one of start, offset and time, as for a
+ * reader; first_step=N; records_max=N; skip_deleted=true. Of an output: compression. */
+ottla_call ottla_step_input(ottla_handle instance, const char *name, const char *const *topics, const char *const *options);
+ottla_call ottla_step_output(ottla_handle instance, const char *name, const char *topic, const char *const *options);
+
+/* The notes are the differences that the opening has found, each with the reason why it is compatible. */
+ottla_call ottla_step_changes(ottla_handle input_or_output);
+
+/* The notes are the names of all endpoints. */
+ottla_call ottla_step_endpoints(ottla_handle instance);
+ottla_call ottla_delete_step_endpoint(ottla_handle instance, const char *name);
+
+/* The result has the handle of a step reader. */
+ottla_call ottla_read_step(ottla_handle input, int64_t step);
+
+/* Waits for the step's next event. The result has event, and records with OTTLA_STEP_RECORDS. */
+ottla_call ottla_next_event(ottla_handle step_reader);
+
+/* Ends and records the open step. It may run beside ottla_next_event. */
+ottla_call ottla_commit_step(ottla_handle input, int64_t step);
+
+/* The result has one range: the recorded, unexpired steps. */
+ottla_call ottla_steps(ottla_handle input);
+
+/* Forgets the steps before this one. */
+ottla_call ottla_expire_step(ottla_handle input_or_output, int64_t step);
+
+/* The notes of these two are warnings. The result of a write also has appended and discarded. */
+ottla_call ottla_start_step(ottla_handle output, int64_t step);
+ottla_call ottla_write_step(ottla_handle output, const ottla_record *records, int64_t count);
+
+/* Waits until a restore keeps all writes. */
+ottla_call ottla_flush_steps(ottla_handle output);
 
 /* Adds a fault to the node of an instance. Options: one of delay_ms=N, error=KAFKA_CODE and drop=request|response;
  * api=NAME, such as Produce; count=N|always (default 1). */

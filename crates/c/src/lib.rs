@@ -4,7 +4,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
-//! | `instances`, `records` | the exported operations |
+//! | `instances`, `records`, `sources`, `steps` | the exported operations |
 //! | `call` | runs an operation in the thread that waits for it |
 //! | `table` | handles, and the guard against a fork |
 //! | `input`, `options` | reads arguments |
@@ -18,4 +18,6 @@ mod options;
 mod output;
 mod records;
 mod signals;
+mod sources;
+mod steps;
 mod table;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use ottla_library::{Codec, Error, Fault, Options, ProducerOptions, ReadOptions, Result, Start};
+use ottla_steps::{StepInputConfig, StepOutputConfig};
 
 use crate::input::{CTexts, invalid};
 
@@ -32,6 +33,26 @@ impl GivenOptions {
         let found = choices.iter().find(|(word, _)| *word == value);
         let words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
         found.map(|(_, chosen)| Some(chosen.clone())).ok_or_else(|| unknown(name, &value, &words))
+    }
+
+    fn codec(&mut self) -> Result<Codec> {
+        let codecs = [
+            ("none", Codec::None),
+            ("gzip", Codec::Gzip),
+            ("snappy", Codec::Snappy),
+            ("lz4", Codec::Lz4),
+            ("zstd", Codec::Zstd),
+        ];
+        Ok(self.choice("compression", &codecs)?.unwrap_or_default())
+    }
+
+    fn start(&mut self) -> Result<Start> {
+        let starts = [
+            self.choice("start", &[("earliest", Start::Earliest), ("latest", Start::Latest)])?,
+            self.take("offset")?.map(Start::Offset),
+            self.take("time")?.map(Start::Time),
+        ];
+        Ok(at_most_one(starts, "start, offset and time")?.unwrap_or_default())
     }
 
     fn finish<T>(self, options: T) -> Result<T> {
@@ -86,26 +107,13 @@ pub fn of_producer(texts: CTexts) -> Result<ProducerOptions> {
     if let Some(timeout) = given.time("transaction_timeout_ms")? {
         options = options.transaction_timeout(timeout);
     }
-    let codecs = [
-        ("none", Codec::None),
-        ("gzip", Codec::Gzip),
-        ("snappy", Codec::Snappy),
-        ("lz4", Codec::Lz4),
-        ("zstd", Codec::Zstd),
-    ];
-    let codec = given.choice("compression", &codecs)?.unwrap_or_default();
+    let codec = given.codec()?;
     given.finish(options.compression(codec))
 }
 
 pub fn of_read(texts: CTexts) -> Result<ReadOptions> {
     let mut given = GivenOptions::of(texts)?;
-    let starts = [
-        given.choice("start", &[("earliest", Start::Earliest), ("latest", Start::Latest)])?,
-        given.take("offset")?.map(Start::Offset),
-        given.take("time")?.map(Start::Time),
-    ];
-    let start = at_most_one(starts, "start, offset and time")?;
-    let mut options = ReadOptions::from(start.unwrap_or_default());
+    let mut options = ReadOptions::from(given.start()?);
     if let Some(partition) = given.take("partition")? {
         options = options.partition(partition);
     }
@@ -113,6 +121,34 @@ pub fn of_read(texts: CTexts) -> Result<ReadOptions> {
         options = options.uncommitted();
     }
     given.finish(options)
+}
+
+pub fn of_step_input(topics: Vec<String>, texts: CTexts) -> Result<StepInputConfig> {
+    let mut given = GivenOptions::of(texts)?;
+    let mut config = StepInputConfig::new(topics).start(given.start()?);
+    if let Some(step) = given.take("first_step")? {
+        config = config.first_step(step);
+    }
+    if let Some(count) = given.take("records_max")? {
+        config = config.records_max(count);
+    }
+    if given.take("skip_deleted")? == Some(true) {
+        config = config.skip_deleted();
+    }
+    given.finish(config)
+}
+
+pub fn of_step_output(topic: String, texts: CTexts) -> Result<StepOutputConfig> {
+    let mut given = GivenOptions::of(texts)?;
+    let codec = given.codec()?;
+    given.finish(StepOutputConfig::new(topic).compression(codec))
+}
+
+/// The position on which an append is conditional, if it is: -1 for a source without one.
+pub fn of_append(texts: CTexts) -> Result<Option<i64>> {
+    let mut given = GivenOptions::of(texts)?;
+    let expected = given.take("expected")?;
+    given.finish(expected)
 }
 
 pub fn of_fault(texts: CTexts) -> Result<Fault> {

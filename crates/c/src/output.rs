@@ -1,9 +1,11 @@
 //! The structs of the header, and the results that own what they point to.
 
 use std::ffi::{CStr, CString, c_char};
+use std::ops::Range;
 use std::ptr::null;
 
 use ottla_library::{ErrorKind, PartitionRange, Position, Result, StoredRecord, Topic};
+use ottla_steps::StepEvent;
 
 use crate::table::{HandleTarget, TableAccess};
 
@@ -64,6 +66,11 @@ pub struct CResult {
     ranges: *const CRange,
     /// The cluster id, and the four addresses.
     description: [*const c_char; 5],
+    event: i64,
+    appended: i64,
+    discarded: i64,
+    position: i64,
+    notes: *const *const c_char,
 }
 
 // SAFETY: nothing is written through its pointers.
@@ -85,6 +92,11 @@ impl CResult {
         topics: null(),
         ranges: null(),
         description: [null(); 5],
+        event: 0,
+        appended: 0,
+        discarded: 0,
+        position: 0,
+        notes: null(),
     };
 
     const fn closed(message: &'static CStr) -> Self {
@@ -103,6 +115,7 @@ const fn code_of(kind: ErrorKind) -> i64 {
         ErrorKind::Fenced => 7,
         ErrorKind::Abort => 8,
         ErrorKind::Closed => 9,
+        ErrorKind::Conflict => 11,
         _ => 10,
     }
 }
@@ -159,12 +172,25 @@ pub enum CallValue {
     Positions(Vec<Position>),
     Topics(Vec<Topic>),
     Ranges(Vec<PartitionRange>),
+    Steps(Range<u64>),
+    Event(Option<StepEvent>),
+    Report(CallReport),
+}
+
+/// The numbers and texts that sources and step endpoints return.
+#[derive(Default)]
+pub struct CallReport {
+    pub appended: usize,
+    pub discarded: usize,
+    pub position: i64,
+    pub notes: Vec<String>,
 }
 
 /// A result with the memory behind its pointers. That is all on the heap, so the result may move.
 pub struct OwnedResult {
     pub view: CResult,
     texts: Vec<CString>,
+    notes: Vec<*const c_char>,
     headers: Vec<CHeader>,
     records: Vec<CRecord>,
     topics: Vec<CTopic>,
@@ -182,6 +208,7 @@ impl OwnedResult {
         let mut result = Self {
             view: CResult::EMPTY,
             texts: Vec::new(),
+            notes: Vec::new(),
             headers: Vec::new(),
             records: Vec::new(),
             topics: Vec::new(),
@@ -244,7 +271,33 @@ impl OwnedResult {
                 };
                 self.ranges = ranges.iter().map(view).collect();
             }
+            CallValue::Steps(Range { start, end }) => {
+                self.ranges = vec![CRange { partition: 0, start: *start as i64, end: *end as i64 }];
+            }
+            CallValue::Event(event) => self.add_event(event.as_ref()),
+            CallValue::Report(report) => self.add_report(report),
         }
+    }
+
+    fn add_event(&mut self, event: Option<&StepEvent>) {
+        self.view.event = match event {
+            Some(StepEvent::Records(records)) => {
+                self.add_records(records);
+                1
+            }
+            Some(StepEvent::Full) => 2,
+            Some(StepEvent::End) => 3,
+            Some(StepEvent::Durable) => 4,
+            _ => 0,
+        };
+    }
+
+    fn add_report(&mut self, report: &CallReport) {
+        self.view.appended = report.appended as i64;
+        self.view.discarded = report.discarded as i64;
+        self.view.position = report.position;
+        self.notes = report.notes.iter().map(|note| self.keep(note)).chain([null()]).collect();
+        self.view.notes = self.notes.as_ptr();
     }
 
     fn add_records(&mut self, records: &[StoredRecord]) {

@@ -13,7 +13,7 @@ use crate::options;
 use crate::output::CallValue;
 use crate::table::{HandleTarget, closed, wrong_handle};
 
-fn shared<T>(value: T) -> Arc<CallLock<T>> {
+pub fn shared<T>(value: T) -> Arc<CallLock<T>> {
     Arc::new(CallLock::new(value))
 }
 

@@ -8,7 +8,10 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ottla_library::{Consumer, Error, ErrorKind, Ottla, Producer, Reader, Result, ShareConsumer};
+use ottla_library::{
+    Consumer, Error, ErrorKind, OrderedSource, Ottla, Producer, Reader, Result, ShareConsumer,
+};
+use ottla_steps::{StepInput, StepOutput, StepReader};
 use tokio::sync::Mutex as CallLock;
 
 use crate::call::RunningCall;
@@ -29,6 +32,10 @@ pub enum HandleTarget {
     Reader(Arc<CallLock<Reader>>),
     Consumer(Arc<CallLock<Option<Consumer>>>),
     ShareConsumer(Arc<CallLock<Option<ShareConsumer>>>),
+    Source(Arc<CallLock<OrderedSource>>),
+    StepInput(StepInput),
+    StepReader(Arc<CallLock<StepReader>>),
+    StepOutput(Arc<CallLock<StepOutput>>),
 }
 
 /// The right to use the table.
