@@ -50,6 +50,11 @@ def top(queries: dict[str, str]) -> dict[str, str]:
     return {name: f"topk(10, {query})" for name, query in queries.items()}
 
 
+def or_zero(queries: dict[str, str]) -> dict[str, str]:
+    """For a feature that a cluster may not use."""
+    return {name: f"{query} or on () vector(0)" for name, query in queries.items()}
+
+
 def by_zone(query: str) -> dict[str, str]:
     brokers = 'max by (instance, zone) (ottla_node_info{roles=~".*broker.*"})'
     return {"{{zone}}": f"sum by (zone) ({query} * on (instance) group_left (zone) {brokers})"}
@@ -99,6 +104,8 @@ DASHBOARDS: dict[str, list[Panel]] = {
         ("Partition errors", "ops", rates("ottla_fetch_partition_errors_total", "reason")),
         ("Oldest open transaction", "s", {"age": "max(ottla_oldest_open_transaction_seconds)"}),
         ("Response size", "bytes", spread("ottla_fetch_response_bytes")),
+        ("Tasks that wait for a worker", "short", or_zero(top(levels('ottla_pipeline_tasks{state="waiting"}', "pipeline,stage")))),
+        ("Failed instances of pipelines", "short", or_zero(top(levels('ottla_pipeline_instances{state="failed"}', "pipeline")))),
     ],
     "Control plane": [
         ("Leaders", "none", {"": "sum(ottla_raft_is_leader)"}),
@@ -160,7 +167,7 @@ def panels_of(definitions: list[Panel]) -> list[Json]:
         options: Json = {"legend": {"showLegend": True, "displayMode": "list", "placement": "bottom"}, "tooltip": {"mode": "multi"}}
         if is_number:
             defaults, options = {"unit": unit}, {"colorMode": "none", "graphMode": "none", "reduceOptions": {"calcs": ["last"]}}
-        is_named = any(re.search("ottla_(group|topic)_", query) for query in queries.values())
+        is_named = any(re.search("ottla_(group|topic|pipeline)_", query) for query in queries.values())
         panels.append({
             "id": len(panels) + 1,
             "title": title,

@@ -534,3 +534,17 @@ tests:
             exp_annotations:
               summary: No controller reports findings, so most alerts cannot fire.
               runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#not_observed
+
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_findings{job="a", id="stage_without_workers"}', values: 0x9 1x90}
+      - {series: 'ottla_findings{job="a", id="pipeline_instances_failed"}', values: 1x99}
+    alert_rule_test:
+      - {alertname: OttlaPipelineStalled, eval_time: 19m}
+      - alertname: OttlaPipelineStalled
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: stage_without_workers}
+            exp_annotations:
+              summary: A pipeline fails, loses records, or has a stage without workers.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#stage_without_workers

@@ -185,6 +185,15 @@ impl NodeClient {
         self.call(Method::POST, path, body.to_string()).await
     }
 
+    /// The same, for one that replaces something.
+    pub async fn put<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &serde_json::Value,
+    ) -> Result<T, Failure> {
+        self.call(Method::PUT, path, body.to_string()).await
+    }
+
     /// The same, for a deletion.
     pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         self.call(Method::DELETE, path, String::new()).await

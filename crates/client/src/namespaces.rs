@@ -186,7 +186,8 @@ impl NodeClient {
         Err(Failure::new(format!("{} knows no namespaces; upgrade the node", self.address)))
     }
 
-    async fn all_pages<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, Failure> {
+    /// The items of a list of the API, from all its pages.
+    pub async fn all_pages<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, Failure> {
         let mut items = Vec::new();
         loop {
             let query = format!("{path}?skip={}&limit={API_PAGE_ITEMS}", items.len());

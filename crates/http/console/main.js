@@ -11,6 +11,7 @@ import { groups } from './pages/groups.js'
 import { links } from './pages/links.js'
 import { namespaces } from './pages/namespaces.js'
 import { overview } from './pages/overview.js'
+import { pipelines } from './pages/pipelines.js'
 import { records } from './pages/records.js'
 import { schemas } from './pages/schemas.js'
 import { security } from './pages/security.js'
@@ -18,8 +19,8 @@ import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 import { enteredNamespace, isInside, switchNamespace } from './scope.js'
 
-const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, links, clients, brokers, storage, security, namespaces }))
-const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, security, namespaces }))
+const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, pipelines, links, clients, brokers, storage, security, namespaces }))
+const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, pipelines, security, namespaces }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]

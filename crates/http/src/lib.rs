@@ -13,5 +13,6 @@ pub mod limits;
 
 pub use admin::{
     Admin, AdminLogin, AdminSecurity, ApiList, ClientList, LogFilterChange, LogFilterOutcome,
-    NodeList, Phase, Revocation, RevocationOutcome, TablePhase, TableReport, TableSize, openapi,
+    NodeList, Phase, Revocation, RevocationOutcome, SourceReport, SourceReportPage, TablePhase,
+    TableReport, TableSize, openapi,
 };

@@ -85,3 +85,6 @@ pub const TAG_LABEL_BYTES_MAX: usize = 512;
 
 /// A namespace other than `default` has at most one in so many of the tags with series.
 pub const TAG_SERIES_SHARE: usize = 4;
+
+/// The time for which the loss of a pipeline's unread records is reported. It outlasts a night.
+pub const PIPELINE_LOSS_REPORTED: Duration = Duration::from_secs(24 * 3_600);

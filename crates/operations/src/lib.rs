@@ -42,6 +42,7 @@ mod object_copies;
 pub mod objects;
 mod offset_gaps;
 
+pub mod pipelines;
 pub mod positions;
 pub mod progress;
 mod restore;

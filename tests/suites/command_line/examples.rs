@@ -25,7 +25,8 @@ sweep.interval = "1s"
 sweep.condemned_delay = "1s"
 "#;
 
-const NODE_1: &str = "ottla server --config ottla.toml --registry-listen 0.0.0.0:8081";
+const NODE_1: &str =
+    "ottla server --config ottla.toml --registry-listen 0.0.0.0:8081 --rest-listen 127.0.0.1:8082";
 
 const BROKER_11: &str = "ottla server --config ottla.toml --roles broker --node-id 11 \
     --kafka-listen 10.0.0.11:19092 --kafka-advertise 10.0.0.11:19092 --rpc-listen 10.0.0.11:9093 \
@@ -45,6 +46,19 @@ const ORDERS: &str = "ottla topic delete orders --yes
 const OPEN_TRANSACTION: &str = "from confluent_kafka import Producer
 p = Producer({'bootstrap.servers': '10.0.0.1:9092', 'transactional.id': 'billing-1'})
 p.init_transactions(); p.begin_transaction(); p.produce('orders', 'open'); p.flush()";
+
+/// Makes the pipeline `billing`, whose two instances fail.
+const FAILED_INSTANCE: &str = r#"ottla apply -f - <<< '{topics: [{name: payments, partitions: 1}],
+        pipelines: [{name: billing, source: payments, stages: [{name: price}]}]}' &&
+    seq 2 | ottla topic produce payments &&
+    ottla topic consume pipeline.billing.price.tasks --count 2 |
+    sed 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
+    ottla topic produce pipeline.billing.price.results"#;
+
+/// A Python program that makes the source `billing-db`.
+const OPEN_SOURCE: &str = "import http.client
+rest = http.client.HTTPConnection('127.0.0.1', 8082)
+rest.request('POST', '/sources/billing-db/open'); assert rest.getresponse().status == 200";
 
 /// The nouns whose examples need a cluster with security, or with a schema registry.
 const SECURED_NOUNS: [&str; 5] = ["user", "acl", "quota", "profile", "schema"];
@@ -104,6 +118,8 @@ enum Stage {
     Secured,
     /// `ottla server` runs with its defaults, beside the source of a link.
     Linked,
+    /// A database runs; `outbox::examples` runs these.
+    Outbox,
     /// Only the bucket of that cluster is left.
     Lost,
 }
@@ -150,6 +166,7 @@ async fn examples() -> Result<Vec<Example>> {
                 _ if line.contains("ottla server") => Stage::Start,
                 _ if SECURED_NOUNS.iter().any(|noun| page.starts_with(noun)) => Stage::Secured,
                 _ if page.starts_with("link ") => Stage::Linked,
+                _ if page.starts_with("outbox") => Stage::Outbox,
                 _ if page.is_empty() || (at == 0 && is_plain) => Stage::Fresh,
                 _ => Stage::Cluster,
             };
@@ -277,7 +294,9 @@ async fn the_other_examples_work_on_a_cluster() -> Result<()> {
         if noun != before {
             nodes.extend(prepare(&mut machine, noun).await?);
         }
-        if page.iter().any(|one| one.line.contains("orders") || one.line.contains("billing")) {
+        let needs_orders =
+            page.iter().any(|one| one.line.contains("orders") || one.line.contains("billing"));
+        if needs_orders && !["pipeline", "source"].contains(&noun) {
             machine.run(ORDERS).await?;
         }
         if noun == "table" && page[0].line.contains("orders") {
@@ -317,6 +336,14 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
             machine
                 .run(&format!("{} -c \"{OPEN_TRANSACTION}\"", tool("python/bin/python")?.display()))
                 .await?;
+        }
+        "pipeline" => {
+            machine.run(FAILED_INSTANCE).await?;
+            machine.until_success("ottla pipeline describe billing | grep '2 failed'").await?;
+        }
+        "source" => {
+            let python = tool("python/bin/python")?;
+            machine.run(&format!("{} -c \"{OPEN_SOURCE}\"", python.display())).await?;
         }
         "object" => {
             machine.run(ORDERS).await?;

@@ -67,6 +67,16 @@ async fn an_operator_enters_a_namespace_whose_user_has_no_page_of_the_cluster() 
     Ok(())
 }
 
+#[tokio::test]
+async fn a_pipeline_has_a_graph_and_its_failed_instance_is_retried() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "chromium", "console", "node");
+    let scratch = Scratch::new("console-pipelines")?;
+    let cluster = run_in_chromium(&scratch, "pipelines.test.js", &[]).await?;
+    cluster.brokers[0].until_logged(&["RetryInstances", "orders"]).await?;
+    scratch.done();
+    Ok(())
+}
+
 /// Runs a file of `tests/console` against a secured cluster, and returns that.
 async fn run_in_chromium(
     scratch: &Scratch,

@@ -20,6 +20,7 @@ const SETUP: &str = r#"echo '"int"' > id.avsc
         ottla group reset-offsets $3 --topic $2 --to earliest --create --yes
         ottla schema register $2-value --file id.avsc
         ottla alias create $4 $2
+        echo "pipelines: [{name: $4, source: $2, stages: [{name: only}]}]" | ottla apply -f -
     }
     ottla namespace create red; lead red rita; ottla namespace create blue; lead blue hush-user
     ottla quota set --namespace blue --name user=hush-user producer_byte_rate=1MiB
@@ -74,7 +75,13 @@ impl ForeignNames {
             "user" => format!("{prefix}hush-user").into(),
             "principal" => format!("User:{prefix}hush-user").into(),
             "parts" => json!({"user": format!("{prefix}hush-user")}),
-            "name" => format!("{prefix}{name}").into(),
+            "definition" => json!({
+                "name": format!("{prefix}{name}"),
+                "source": format!("{prefix}{topic}"),
+                "stages": [{"name": "only"}],
+            }),
+            "instance" => "0-0".into(),
+            "name" | "pipeline" | "source" => format!("{prefix}{name}").into(),
             "id" => self.topic_id.clone()?.into(),
             "search" => "hush".into(),
             "tag" => "team=hush".into(),
@@ -187,6 +194,7 @@ async fn check_own_data(client: &ApiClient) -> Result<()> {
         ("offset-reset?group=billing&topic=orders&to=last&at=1", r#""to":0"#),
         ("subjects", "orders-value"),
         ("aliases", "sales"),
+        ("pipelines", "sales"),
         ("users", "rita"),
         ("acls", "User:rita"),
         ("quotas", r#""total":0"#),

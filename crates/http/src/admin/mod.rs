@@ -46,7 +46,7 @@ use self::tunnel::Tunnels;
 
 pub use self::api::{
     ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, Revocation,
-    RevocationOutcome, TablePhase, TableReport, TableSize, openapi,
+    RevocationOutcome, SourceReport, SourceReportPage, TablePhase, TableReport, TableSize, openapi,
 };
 pub use self::gate::{AdminLogin, AdminSecurity};
 

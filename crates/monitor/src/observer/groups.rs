@@ -19,6 +19,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::pipelines::ObservedPipelines;
 use super::topics::ObservedTopics;
 use super::{ObserverOptions, extended};
 use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX, SHARE_QUERIES_MAX};
@@ -170,6 +171,7 @@ pub(super) struct ObservedGroups {
 pub(super) struct GroupBasis<'a> {
     pub topics: &'a ObservedTopics,
     pub mirrors: &'a BTreeSet<TopicId>,
+    pub pipelines: &'a ObservedPipelines,
     pub previous: &'a ObservedGroups,
     pub options: &'a ObserverOptions,
     pub time_ms: i64,
@@ -380,7 +382,10 @@ impl GroupBasis<'_> {
         let matches = |name: &String| {
             name.strip_suffix('*').map_or(name == id, |start| id.starts_with(start))
         };
-        if group.idle_ms >= RETIRED_AFTER_MS || self.options.ignored_groups.iter().any(matches) {
+        if group.idle_ms >= RETIRED_AFTER_MS
+            || self.pipelines.has_group(id)
+            || self.options.ignored_groups.iter().any(matches)
+        {
             return Duration::MAX;
         }
         let known =

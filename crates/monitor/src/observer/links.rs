@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::view::{ClusterView, TopicInfo};
 use ottla_control_api::{
-    CallError, ControlPlane, JobStatus, LINK_JOB_KIND, LinkHealth, MirrorConfigs, TypedCalls as _,
-    queries,
+    CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, LinkHealth, MirrorConfigs,
+    TypedCalls as _, queries,
 };
 use ottla_model::TopicId;
 use ottla_telemetry::metrics::JobMetrics;
@@ -70,11 +70,15 @@ impl ObservedLink {
 }
 
 impl ObservedLinks {
-    /// The view is older than this call, so that a mirror is never newer than the list of jobs.
-    pub async fn survey(control: &dyn ControlPlane, view: &ClusterView) -> Result<Self, CallError> {
+    /// The view is older than the list of jobs, so that a mirror is never newer than it.
+    pub async fn survey(
+        control: &dyn ControlPlane,
+        view: &ClusterView,
+        jobs: &[JobSummary],
+    ) -> Result<Self, CallError> {
         let mut links = Self::default();
         view.topics.iter().for_each(|topic| links.add_topic(topic));
-        for listed in control.ask(queries::jobs()).await? {
+        for listed in jobs {
             if *listed.kind == *LINK_JOB_KIND
                 && let Some(status) = control.ask(queries::job(listed.job)).await?
             {

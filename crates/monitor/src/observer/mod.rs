@@ -14,7 +14,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `skew`, `groups`, `links`, `iceberg`, `namespaces`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `links`, `iceberg`, `pipelines`, `namespaces`, `purge`, `totals` | the figures |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
@@ -23,6 +23,7 @@ mod groups;
 mod iceberg;
 mod links;
 mod namespaces;
+mod pipelines;
 mod purge;
 mod series;
 mod skew;
@@ -52,6 +53,7 @@ use self::groups::ObservedGroups;
 use self::iceberg::ObservedTables;
 use self::links::ObservedLinks;
 use self::namespaces::ObservedNamespaces;
+use self::pipelines::ObservedPipelines;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
 use crate::activity::NodeActivity;
@@ -116,6 +118,7 @@ struct Observation {
 struct ObservedCopies {
     links: ObservedLinks,
     tables: ObservedTables,
+    pipelines: ObservedPipelines,
 }
 
 /// See the module.
@@ -214,7 +217,10 @@ impl Observer {
         };
         seen.copies.tables = ObservedTables::survey(control, &view).await?;
         seen.copies.tables.follow(&previous.copies.tables, seen.time_ms);
-        seen.copies.links = ObservedLinks::survey(control, &view).await?;
+        let jobs = control.ask(queries::jobs()).await?;
+        seen.copies.pipelines = ObservedPipelines::survey(control, &jobs).await?;
+        seen.copies.pipelines.follow(&previous.copies.pipelines, seen.time_ms);
+        seen.copies.links = ObservedLinks::survey(control, &view, &jobs).await?;
         seen.copies.links.follow(&previous.copies.links, seen.time_ms);
         seen.topics.hot_partitions = skew::hot_partitions(&seen, previous);
         // A link chooses the partitions that it copies first.
@@ -224,6 +230,7 @@ impl Observer {
         let basis = groups::GroupBasis {
             topics: &seen.topics,
             mirrors: &seen.copies.links.mirrors,
+            pipelines: &seen.copies.pipelines,
             previous: &previous.groups,
             options,
             time_ms: seen.time_ms,

@@ -61,6 +61,7 @@ fn watch(at: impl Fn(i64) -> SurveyedGroup) -> (Vec<i64>, Observation) {
         let basis = GroupBasis {
             topics: &seen.topics,
             mirrors: &seen.copies.links.mirrors,
+            pipelines: &seen.copies.pipelines,
             previous: &previous,
             options: &options,
             time_ms: second * 1_000,
@@ -100,6 +101,7 @@ fn a_partition_that_a_group_never_reads_is_reported_once_it_gets_records() {
             let basis = GroupBasis {
                 topics: &seen.topics,
                 mirrors: &seen.copies.links.mirrors,
+                pipelines: &seen.copies.pipelines,
                 previous: &previous,
                 options: &options(),
                 time_ms: second * 1_000,
@@ -126,6 +128,7 @@ fn a_group_whose_offsets_a_link_copies_is_judged_only_with_members_here() {
             let basis = GroupBasis {
                 topics: &seen.topics,
                 mirrors: &seen.copies.links.mirrors,
+                pipelines: &seen.copies.pipelines,
                 previous: &previous,
                 options: &options(),
                 time_ms: second * 1_000,
@@ -251,6 +254,7 @@ fn series_of_100_000_partitions_are_bounded_and_their_sums_are_right() {
     let basis = GroupBasis {
         topics: &seen.topics,
         mirrors: &seen.copies.links.mirrors,
+        pipelines: &seen.copies.pipelines,
         previous: &previous.groups,
         options: &options,
         time_ms: 0,

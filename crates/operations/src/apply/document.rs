@@ -101,24 +101,50 @@ fn rewrite(mut document: Value) -> Result<Value, String> {
     }
     if let Some(lists) = document.as_mapping_mut() {
         rewrite_lists(lists);
-        let namespaces = lists.get_mut("namespaces").and_then(Value::as_sequence_mut);
-        namespaces.into_iter().flatten().filter_map(Value::as_mapping_mut).for_each(rewrite_lists);
+        entries_of(lists.get_mut("namespaces")).for_each(rewrite_lists);
     }
     Ok(document)
 }
 
 fn rewrite_lists(lists: &mut Mapping) {
     drop_extensions(lists);
-    let entries = lists.values_mut().filter_map(Value::as_sequence_mut).flatten();
-    for entry in entries.filter_map(Value::as_mapping_mut) {
-        drop_extensions(entry);
-        entry.get_mut("configs").into_iter().for_each(join_lists);
-        for key in WORD_LISTS {
-            if let Some(value) = entry.get_mut(key)
-                && let Some(words) = value.as_str()
-            {
-                *value = list_items(words).into();
+    for (kind, list) in lists {
+        for entry in entries_of(Some(list)) {
+            drop_extensions(entry);
+            if kind.as_str() == Some("pipelines") {
+                rewrite_pipeline(entry);
+            } else {
+                entry.get_mut("configs").into_iter().for_each(join_lists);
+                split_words(entry, &WORD_LISTS);
             }
+        }
+    }
+}
+
+/// Also expands an output that is only a name.
+fn rewrite_pipeline(pipeline: &mut Mapping) {
+    split_words(pipeline, &["eventTypes"]);
+    for stage in entries_of(pipeline.get_mut("stages")) {
+        drop_extensions(stage);
+        split_words(stage, &["after", "dependencies", "outputs"]);
+        let outputs = stage.get_mut("outputs").and_then(Value::as_sequence_mut);
+        for output in outputs.into_iter().flatten().filter(|output| !output.is_mapping()) {
+            *output = Mapping::from_iter([("name".into(), output.clone())]).into();
+        }
+    }
+}
+
+fn entries_of(list: Option<&mut Value>) -> impl Iterator<Item = &mut Mapping> {
+    list.and_then(Value::as_sequence_mut).into_iter().flatten().filter_map(Value::as_mapping_mut)
+}
+
+/// Turns the texts at these keys into lists.
+fn split_words(entry: &mut Mapping, keys: &[&str]) {
+    for key in keys {
+        if let Some(value) = entry.get_mut(*key)
+            && let Some(words) = value.as_str()
+        {
+            *value = list_items(words).into();
         }
     }
 }

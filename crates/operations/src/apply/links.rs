@@ -97,7 +97,7 @@ impl SecretPrompts for ManifestSecrets {
     }
 }
 
-fn switch<'de, D: Deserializer<'de>>(parser: D) -> Result<bool, D::Error> {
+pub fn switch<'de, D: Deserializer<'de>>(parser: D) -> Result<bool, D::Error> {
     parse_switch(&String::deserialize(parser)?)
         .ok_or_else(|| D::Error::custom("expected true or false"))
 }

@@ -12,6 +12,7 @@ use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NamespaceName, PatternType, ResourceType,
     ScramMechanism,
 };
+use ottla_pipelines::PipelineDefinition;
 use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +21,12 @@ use super::document::{ApplyDocument, documents, whole_number};
 use super::events::switch;
 use super::links::{DeclaredLink, LinkEntry};
 use super::namespaces::{DeclaredNamespace, NamespaceManifest};
+use super::pipelines::PipelineEntry;
 use super::schemas::{DeclaredSchemas, SchemaEntry};
 use super::strimzi::{StrimziResources, resources_in, title};
 
 const NOTHING_DECLARED: &str = "expected a list of topics, users, acls, quotas, schemas, links, \
-                                aliases or namespaces, or a KafkaTopic or KafkaUser; see `ottla export`";
+                                pipelines, aliases or namespaces, or a KafkaTopic or KafkaUser; see `ottla export`";
 
 /// One document. A kind without a list is not managed by it.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -45,6 +47,8 @@ pub struct Manifest {
     pub(super) schemas: Option<Vec<SchemaEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) links: Option<Vec<LinkEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) pipelines: Option<Vec<PipelineEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) aliases: Option<Vec<DeclaredAlias>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,6 +131,7 @@ pub struct Declared {
     pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
     pub(super) schemas: Option<DeclaredSchemas>,
     pub(super) links: Option<BTreeMap<String, DeclaredLink>>,
+    pub(super) pipelines: Option<BTreeMap<String, PipelineDefinition>>,
     pub(super) aliases: Option<BTreeMap<String, DeclaredAlias>>,
     pub(super) namespaces: Option<BTreeMap<NamespaceName, DeclaredNamespace>>,
     /// The files that `schemas` names.
@@ -143,6 +148,7 @@ impl Declared {
     /// Whether a plan needs an admin listener.
     pub fn needs_admin(&self, prunes: bool) -> bool {
         self.needs_links(prunes)
+            || self.needs_pipelines(prunes)
             || self.aliases.as_ref().is_some_and(|aliases| prunes || !aliases.is_empty())
             || self.namespaces.as_ref().is_some_and(|namespaces| prunes || !namespaces.is_empty())
     }
@@ -156,12 +162,17 @@ impl Declared {
         self.topics.as_ref().is_some_and(|topics| topics.contains_key(name))
     }
 
+    pub(super) fn has_link(&self, name: &str) -> bool {
+        self.links.as_ref().is_some_and(|links| links.contains_key(name))
+    }
+
     pub(super) fn has_lists(&self) -> bool {
         let Self { topics, users, acls, quotas, schemas, links, aliases, namespaces, .. } = self;
-        !matches!(
-            (topics, users, acls, quotas, schemas, links, aliases, namespaces),
-            (None, None, None, None, None, None, None, None)
-        )
+        self.pipelines.is_some()
+            || !matches!(
+                (topics, users, acls, quotas, schemas, links, aliases, namespaces),
+                (None, None, None, None, None, None, None, None)
+            )
     }
 
     /// Whether its own schemas need the registry.
@@ -172,6 +183,11 @@ impl Declared {
     /// Whether its links need an admin listener.
     pub(super) fn needs_links(&self, prunes: bool) -> bool {
         self.links.as_ref().is_some_and(|links| prunes || !links.is_empty())
+    }
+
+    /// Whether its own pipelines need an admin listener.
+    pub(super) fn needs_pipelines(&self, prunes: bool) -> bool {
+        self.pipelines.as_ref().is_some_and(|pipelines| prunes || !pipelines.is_empty())
     }
 
     /// Adds the documents of a file. The files that they name are relative to its `directory`.
@@ -199,8 +215,18 @@ impl Declared {
     }
 
     pub(super) fn add(&mut self, manifest: Manifest, directory: &Path) -> Result<(), String> {
-        let Manifest { events, topics, users, acls, quotas, schemas, links, aliases, namespaces } =
-            manifest;
+        let Manifest {
+            events,
+            topics,
+            users,
+            acls,
+            quotas,
+            schemas,
+            links,
+            pipelines,
+            aliases,
+            namespaces,
+        } = manifest;
         if events.is_some_and(|is_on| self.events.replace(is_on).is_some()) {
             return Err("events is declared twice; keep one key".to_owned());
         }
@@ -221,6 +247,9 @@ impl Declared {
         })?;
         add_all("links", links, &mut self.links, |all, entry| {
             insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
+        })?;
+        add_all("pipelines", pipelines, &mut self.pipelines, |all, entry| {
+            insert_once(all, entry.name.clone(), entry.declared()?, Clone::clone)
         })?;
         add_all("acls", acls, &mut self.acls, |all, entry| {
             entry.bindings().map(|acls| all.extend(acls))
@@ -267,6 +296,7 @@ impl Manifest {
                 quotas: None,
                 schemas: None,
                 links: None,
+                pipelines: None,
                 aliases: None,
                 namespaces: None
             }

@@ -1,4 +1,4 @@
-//! Topics, users, ACLs, quotas, schemas, links, aliases and namespaces as a file: its export, and the plan that brings a cluster to it.
+//! Topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces as a file: its export, and the plan that brings a cluster to it.
 
 mod aliases;
 mod document;
@@ -8,6 +8,7 @@ mod links;
 mod manifest;
 mod migration;
 mod namespaces;
+mod pipelines;
 mod plan;
 mod present;
 mod schemas;
@@ -38,6 +39,7 @@ pub use files::read_declared;
 pub use manifest::{Declared, Manifest};
 pub use migration::MigrationPhase;
 pub use namespaces::{export_aliases, export_namespaces};
+pub use pipelines::export_pipelines;
 pub use plan::PlanLine;
 pub use whole::{ApplyInput, ScopedPlanLine, WholePlan};
 
@@ -140,9 +142,7 @@ async fn topics_of_links(
     let is_concerned =
         |name: &&String| declared.links.is_some() || present.topics.contains_key(*name);
     names.extend(declared.topics.iter().flat_map(|topics| topics.keys()).filter(is_concerned));
-    let is_declared =
-        |link: &str| declared.links.as_ref().is_some_and(|all| all.contains_key(link));
-    TopicsOfLinks::read(client, &Vec::from_iter(names), is_declared).await
+    TopicsOfLinks::read(client, &Vec::from_iter(names), |link| declared.has_link(link)).await
 }
 
 /// The present users whose declared password does not log in. Brokers disclose no hash to compare with.

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::aliases::DeclaredAlias;
 use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
+use super::pipelines::{PipelineEntry, export_pipelines};
 use super::plan::PlanLine;
 use super::schemas::SchemaEntry;
 use super::{export, export_schemas};
@@ -37,6 +38,8 @@ pub struct NamespaceManifest {
     quotas: Option<Vec<QuotaEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     schemas: Option<Vec<SchemaEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pipelines: Option<Vec<PipelineEntry>>,
 }
 
 /// All entries of one namespace.
@@ -72,10 +75,18 @@ impl NamespaceManifest {
         all: &mut BTreeMap<NamespaceName, DeclaredNamespace>,
         directory: &Path,
     ) -> Result<(), String> {
-        let Self { name, limits, topics, aliases, users, acls, quotas, schemas } = self;
+        let Self { name, limits, topics, aliases, users, acls, quotas, schemas, pipelines } = self;
         let name = NamespaceName::new(&name).map_err(|error| error.to_string())?;
-        let contents =
-            Manifest { topics, aliases, users, acls, quotas, schemas, ..Manifest::default() };
+        let contents = Manifest {
+            topics,
+            aliases,
+            users,
+            acls,
+            quotas,
+            schemas,
+            pipelines,
+            ..Manifest::default()
+        };
         if name.is_default() && !contents.is_empty() {
             return Err("default has only limits here; its lists stand at the top".to_owned());
         }
@@ -89,9 +100,9 @@ impl NamespaceManifest {
     }
 
     fn new(row: NamespaceRow, contents: Manifest) -> Self {
-        let Manifest { topics, aliases, users, acls, quotas, schemas, .. } = contents;
+        let Manifest { topics, aliases, users, acls, quotas, schemas, pipelines, .. } = contents;
         let limits = Some(row.limits);
-        Self { name: row.name, limits, topics, aliases, users, acls, quotas, schemas }
+        Self { name: row.name, limits, topics, aliases, users, acls, quotas, schemas, pipelines }
     }
 }
 
@@ -196,6 +207,9 @@ pub async fn export_namespaces(
         }
         let mut contents = export(&mut client.within(&name).await?, None).await?;
         export_aliases(&admin.within(&name), &mut contents).await?;
+        if contents.has_pipeline_topics() {
+            export_pipelines(admin.within(&name), &mut contents).await?;
+        }
         if let Some(registry) = registry {
             export_schemas(&registry.within(&name), &mut contents).await?;
         }

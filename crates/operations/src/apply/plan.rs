@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use super::links::LinkChanges;
 use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
+use super::pipelines::is_left_to_pipeline;
 use super::present::Present;
 use super::schemas::SchemaPlan;
 use crate::links::LinkClient;
@@ -69,7 +70,7 @@ pub enum PlanStep {
 pub struct PlanLine {
     /// `create`, `update` or `delete`.
     pub action: &'static str,
-    /// `topic`, `config`, `user`, `acl`, `quota`, `schema`, `compatibility`, `link`, `alias`, `namespace` or `limit`.
+    /// `topic`, `config`, `user`, `acl`, `quota`, `schema`, `compatibility`, `link`, `pipeline`, `alias`, `namespace` or `limit`.
     pub kind: &'static str,
     /// Its subject.
     pub name: String,
@@ -108,9 +109,10 @@ impl ApplyPlan {
         // ACLs last: the command may need them for the other deletions.
         let mut deletions = std::mem::take(&mut plan.deletions);
         let unmanaged = &declared.strimzi.unmanaged;
-        deletions.retain(
-            |step| !matches!(step, PlanStep::DeleteTopic(name) if unmanaged.contains(name)),
-        );
+        let is_kept = |name: &String| {
+            unmanaged.contains(name) || is_left_to_pipeline(name, declared, &present.topics)
+        };
+        deletions.retain(|step| !matches!(step, PlanStep::DeleteTopic(name) if is_kept(name)));
         plan.steps.extend(deletions.into_iter().filter(|_| prunes));
         plan
     }

@@ -1,7 +1,8 @@
-//! The plan of all files: namespaces, the lists at the top, the lists inside each namespace, and aliases.
+//! The plan of all files: namespaces, the lists at the top, the lists inside each namespace, aliases and pipelines.
 //!
 //! Aliases are deleted first and created last, because a topic with an alias cannot be deleted, and an alias needs its
 //! topic. No broker can validate the contents of a namespace that does not exist yet. They are planned again once it does.
+//! Pipelines need their topics and aliases too, so they are deleted before all those and created after them.
 //! Events are turned on first and off last, so that the plan's changes have theirs.
 
 use ottla_client::admin::NodeClient;
@@ -19,6 +20,7 @@ use super::aliases::{AliasChanges, AliasStep};
 use super::events::{needs_switch, switch_line};
 use super::manifest::Declared;
 use super::namespaces::{NamespacePlanStep, is_operators};
+use super::pipelines::{PipelinePlan, PipelinePlanStep};
 use super::plan::{ApplyPlan, PlanLine, PlanStep};
 use super::present::Present;
 use super::{CheckedPlan, carry_out, checked_plan};
@@ -59,6 +61,7 @@ enum PlanStage<'a> {
     Events { turns_on: bool },
     Namespace(NamespacePlanStep),
     Alias(Option<&'a NamespaceName>, AliasStep),
+    Pipeline(Option<&'a NamespaceName>, PipelinePlanStep<'a>),
     Lists(Option<&'a NamespaceName>, CheckedPlan),
     NewLists { name: &'a NamespaceName, contents: &'a Declared, preview: Vec<PlanLine> },
 }
@@ -160,12 +163,16 @@ impl<'a> WholePlan<'a> {
     }
 
     async fn run(&self, client: &mut ClusterClient, stage: &PlanStage<'_>) -> Result<(), Failure> {
-        let admin = || self.input.admin.expect("namespaces and aliases need an admin listener");
+        let admin = || self.input.admin.expect("this stage needs an admin listener");
         match stage {
             PlanStage::Events { turns_on } => switch_events(client, *turns_on).await,
             PlanStage::Namespace(step) => step.run(admin()).await,
             PlanStage::Alias(None, step) => step.run(admin()).await,
             PlanStage::Alias(Some(name), step) => step.run(&admin().within(name)).await,
+            PlanStage::Pipeline(None, step) => step.run(admin().clone()).await,
+            PlanStage::Pipeline(Some(name), step) => {
+                step.run(admin().within(name)).await.map_err(|failure| in_namespace(name, &failure))
+            }
             PlanStage::Lists(None, plan) => carry_out(client, plan).await,
             PlanStage::Lists(Some(name), plan) => {
                 let done = carry_out(&mut client.within(name).await?, plan).await;
@@ -237,15 +244,33 @@ impl<'a> StageDraft<'a> {
         client: &mut ClusterClient,
         input: ApplyInput<'a>,
         namespace: Option<&'a NamespaceName>,
-        declared: &Declared,
+        declared: &'a Declared,
     ) -> Result<(), Failure> {
         let plan = input.plan_lists(client, namespace, declared).await?;
         self.lists.push(PlanStage::Lists(namespace, plan));
-        let Some(admin) = input.admin.filter(|_| declared.aliases.is_some()) else { return Ok(()) };
+        let Some(admin) = input.admin else { return Ok(()) };
         let admin = namespace.map_or_else(|| admin.clone(), |name| admin.within(name));
+        if declared.aliases.is_some() {
+            self.plan_aliases(client, &admin, namespace, declared, input.prunes).await?;
+        }
+        if declared.needs_pipelines(input.prunes) {
+            let plan = Box::pin(PipelinePlan::new(client, admin, declared, input.prunes)).await?;
+            self.add_pipelines(namespace, plan);
+        }
+        Ok(())
+    }
+
+    async fn plan_aliases(
+        &mut self,
+        client: &mut ClusterClient,
+        admin: &NodeClient,
+        namespace: Option<&'a NamespaceName>,
+        declared: &Declared,
+        prunes: bool,
+    ) -> Result<(), Failure> {
         let of_command = client.context().security.namespace.clone().unwrap_or_default();
         let own = namespace.unwrap_or(&of_command);
-        let mut changes = AliasChanges::new(declared, own, admin.aliases().await?, input.prunes);
+        let mut changes = AliasChanges::new(declared, own, admin.aliases().await?, prunes);
         for step in &changes.additions {
             let AliasStep::Create(alias) = step else { continue };
             if alias.from.is_none() && !declared.has_topic(&alias.topic) {
@@ -291,14 +316,26 @@ impl<'a> StageDraft<'a> {
             }
         }
         self.add_aliases(Some(name), changes);
+        self.add_pipelines(Some(name), PipelinePlan::in_new_namespace(contents));
+    }
+
+    fn add_pipelines(&mut self, namespace: Option<&'a NamespaceName>, plan: PipelinePlan<'a>) {
+        let stage = |step| PlanStage::Pipeline(namespace, step);
+        self.first.splice(..0, plan.deletions.into_iter().map(stage));
+        self.last.extend(plan.additions.into_iter().map(stage));
+        self.add_errors(namespace, &plan.errors);
     }
 
     fn add_aliases(&mut self, namespace: Option<&'a NamespaceName>, changes: AliasChanges) {
         let stage = |step| PlanStage::Alias(namespace, step);
         self.first.extend(changes.deletions.into_iter().map(stage));
         self.last.extend(changes.additions.into_iter().map(stage));
+        self.add_errors(namespace, &changes.errors);
+    }
+
+    fn add_errors(&mut self, namespace: Option<&NamespaceName>, reasons: &[String]) {
         let place = namespace.map(|name| format!("namespace {name}: ")).unwrap_or_default();
-        self.errors.extend(changes.errors.iter().map(|reason| format!("{place}{reason}")));
+        self.errors.extend(reasons.iter().map(|reason| format!("{place}{reason}")));
     }
 
     async fn add_deletion(
@@ -327,6 +364,7 @@ impl PlanStage<'_> {
             Self::Events { turns_on } => scoped(None, vec![switch_line(*turns_on)]),
             Self::Namespace(step) => scoped(None, step.lines()),
             Self::Alias(namespace, step) => scoped(*namespace, vec![step.line()]),
+            Self::Pipeline(namespace, step) => scoped(*namespace, step.lines()),
             Self::Lists(namespace, plan) => scoped(*namespace, plan.lines()),
             Self::NewLists { name, preview, .. } => scoped(Some(name), preview.clone()),
         }

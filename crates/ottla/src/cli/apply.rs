@@ -1,4 +1,4 @@
-//! `ottla apply` and `ottla export`: topics, users, ACLs, quotas, schemas, links, aliases and namespaces as a file.
+//! `ottla apply` and `ottla export`: topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces as a file.
 
 use std::path::{Path, PathBuf};
 
@@ -13,8 +13,8 @@ use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_model::admin_port::ADMIN_LISTEN_CONFIG;
 use ottla_operations::apply::{
     ApplyInput, Declared, Manifest, MigrationPhase, ScopedPlanLine, WholePlan, export,
-    export_aliases, export_events, export_links, export_namespaces, export_schemas, has_mirrors,
-    read_declared, yaml,
+    export_aliases, export_events, export_links, export_namespaces, export_pipelines,
+    export_schemas, has_mirrors, read_declared, yaml,
 };
 use ottla_operations::links::LinkClient;
 
@@ -45,7 +45,7 @@ pub const EXAMPLES: &[Examples] = &[
 /// The arguments of `ottla apply`.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// YAML or JSON file with the lists topics, users, acls, quotas, schemas, links, aliases and namespaces,
+    /// YAML or JSON file with the lists topics, users, acls, quotas, schemas, links, pipelines, aliases and namespaces,
     /// or with Strimzi's KafkaTopic and KafkaUser; or a directory of such files.
     /// Repeatable; `-` is standard input.
     #[arg(short, long, value_name = "FILE", required = true, alias = "filename")]
@@ -147,6 +147,12 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
         // The switch is no part of a namespace's file.
         Err(failure) if failure.is_denied() => {}
         added => added?,
+    }
+    if manifest.has_pipeline_topics() {
+        let added = async { export_pipelines(address.admin().await?, &mut manifest).await };
+        if let Err(failure) = Box::pin(added).await {
+            warn_of_omission("pipelines", &failure);
+        }
     }
     let listed = async {
         let admin = address.admin().await?;

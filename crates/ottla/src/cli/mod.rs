@@ -26,12 +26,15 @@ mod namespace;
 mod node;
 mod object;
 mod object_store;
+mod outbox;
+mod pipeline;
 mod profile;
 mod quorum;
 mod quota;
 
 mod schema;
 mod server;
+mod source;
 mod storage;
 mod sweep;
 mod table;
@@ -172,12 +175,27 @@ pub enum Subcommands {
     /// of a broker, and need the rights on the table's topic.
     #[command(subcommand)]
     Table(table::TableCommand),
-    /// Create and update topics, users, ACLs, quotas, schemas, links, aliases and namespaces from files.
+    /// Show, pause and delete pipelines, and retry their failed instances.
+    ///
+    /// `ottla apply` creates a pipeline. These commands use the admin listener of a broker, and need
+    /// rights on the names that begin with `pipeline.NAME.`.
+    #[command(subcommand)]
+    Pipeline(pipeline::PipelineCommand),
+    /// Show and delete the sources of ordered appends, and the endpoints of steps.
+    ///
+    /// Each is a transactional id, and never expires. These commands use the admin listener of a
+    /// broker, and need DESCRIBE on that id. A deletion needs WRITE on it, or ALTER on the cluster.
+    #[command(subcommand)]
+    Source(source::SourceCommand),
+    /// Relay a PostgreSQL outbox table: each committed row once, in commit order.
+    #[command(subcommand)]
+    Outbox(outbox::OutboxCommand),
+    /// Create and update topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces from files.
     ///
     /// The command validates and prints its plan before the first change. A second run changes
     /// nothing, and only --prune deletes. The topics that a link mirrors stay as they are.
     Apply(ApplyArgs),
-    /// Print all topics, users, ACLs, quotas, schemas, links, aliases and namespaces in the format of `ottla apply`.
+    /// Print all topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces in the format of `ottla apply`.
     ///
     /// Passwords and the client options of links cannot be exported. Links are left out while no
     /// topic is a mirror.
@@ -286,6 +304,9 @@ fn all_examples() -> Vec<Examples> {
         quota::EXAMPLES,
         link::EXAMPLES,
         table::EXAMPLES,
+        pipeline::EXAMPLES,
+        source::EXAMPLES,
+        outbox::EXAMPLES,
         apply::EXAMPLES,
         profile::EXAMPLES,
         doctor::EXAMPLES,
@@ -341,6 +362,9 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Quota(command) => quota::run_quota(&command),
         Subcommands::Link(command) => link::run_link(&command),
         Subcommands::Table(command) => table::run_table(&command),
+        Subcommands::Pipeline(command) => pipeline::run_pipeline(&command),
+        Subcommands::Source(command) => source::run_source(&command),
+        Subcommands::Outbox(command) => outbox::run_outbox(&command),
         Subcommands::Apply(args) => apply::run_apply(&args),
         Subcommands::Export(args) => apply::run_export(&args),
         Subcommands::Profile(command) => profile::run_profile(&command),

@@ -246,6 +246,14 @@ groups:
           summary: A link is more than five minutes behind its source.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#link_lagging
 
+      - alert: OttlaPipelineStalled
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"pipeline_failing|pipeline_loses_records|stage_without_workers"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: A pipeline fails, loses records, or has a stage without workers.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
+
       - alert: OttlaTableBehind
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"iceberg_failing|iceberg_lagging"}) > 0
         for: 15m

@@ -77,6 +77,7 @@ impl From<ServiceError> for ApiError {
         match error.kind {
             Kind::TopicDenied => denied("topic"),
             Kind::Group(GroupError::Denied) => denied("group"),
+            Kind::TransactionalIdDenied => denied("transactional id"),
             Kind::ClusterDenied => denied("cluster"),
             Kind::UnknownTopic | Kind::UnknownTopicId | Kind::InvalidTopic => {
                 missing("no such topic or partition; see `ottla topic list`")

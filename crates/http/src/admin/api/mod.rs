@@ -19,6 +19,7 @@ mod login;
 mod namespaces;
 mod newest;
 mod openapi;
+mod pipelines;
 mod position;
 mod produce;
 mod record_cursor;
@@ -29,6 +30,7 @@ mod reset;
 mod schemas;
 mod security;
 mod security_changes;
+mod sources;
 mod table;
 mod tables;
 mod topic_changes;
@@ -65,6 +67,7 @@ pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList}
 pub use self::list::ApiList;
 pub use self::openapi::openapi;
 pub use self::security::{Revocation, RevocationOutcome};
+pub use self::sources::{SourceReport, SourceReportPage};
 pub use self::tables::{TablePhase, TableReport, TableSize};
 
 const NO_BROKER: &str = "no broker runs on this node; use the admin port of a broker";
@@ -78,12 +81,15 @@ pub(super) struct ApiTurns {
     /// One batch is decompressed at a time.
     decoding: FairSemaphore,
     links: FairSemaphore,
+    /// The searches for instances of pipelines, which must not delay the lists.
+    scans: FairSemaphore,
 }
 
 impl Default for ApiTurns {
     fn default() -> Self {
         let [lists, logins, decoding] = [OPERATION_TURNS, LOGIN_TURNS, 1].map(FairSemaphore::new);
-        Self { lists, logins, decoding, links: FairSemaphore::new(LINK_TURNS) }
+        let [links, scans] = [LINK_TURNS, OPERATION_TURNS].map(FairSemaphore::new);
+        Self { lists, logins, decoding, links, scans }
     }
 }
 
@@ -122,6 +128,7 @@ pub(super) async fn serve(shared: Shared, request: Request) -> Response {
                 ApiRight::Change
                     | ApiRight::Write
                     | ApiRight::Administer
+                    | ApiRight::Operate(_)
                     | ApiRight::Link(AdminRight::Alter(_))
             ) =>
         {
@@ -199,7 +206,7 @@ impl ApiCall {
     /// Finds the user, and checks the operation's right.
     async fn admit(&mut self) -> ApiResult<AuditEntry> {
         use ApiRight::{
-            Administer, ByAcl, Change, Cluster, Link, Login, Open, Records, Session, Write,
+            Administer, ByAcl, Change, Cluster, Link, Login, Open, Operate, Records, Session, Write,
         };
         let (gate, right) = (&self.shared.gate, self.operation.right);
         match right {
@@ -214,7 +221,7 @@ impl ApiCall {
                 "console.enabled is false on this node"
             }
             // This port would bypass the logins of the Kafka listeners.
-            ByAcl | Records | Change | Write | Link(_) | Administer
+            ByAcl | Records | Change | Write | Link(_) | Administer | Operate(_)
                 if security.is_audited && security.login.is_none() =>
             {
                 "this node has security, and its admin port has no logins; set admin.authentication"
@@ -222,11 +229,15 @@ impl ApiCall {
             _ if is_change && self.is_read_only() => {
                 "without security, this API is read-only beyond loopback; connect on the node's own machine, or set security.bootstrap_user"
             }
-            Change | Administer | Write if !self.headers.contains_key(COMMAND_HEADER) => {
+            Change | Administer | Operate(_) | Write
+                if !self.headers.contains_key(COMMAND_HEADER) =>
+            {
                 "this request needs the header ottla-command, with any value"
             }
             Cluster(right) | Link(right) => return self.grant(right),
-            Session(action) => return Ok(gate.audit(self.request(), &self.user, action)),
+            Session(action) | Operate(action) => {
+                return Ok(gate.audit(self.request(), &self.user, action));
+            }
             _ => return Ok(AuditEntry::disabled()),
         };
         Err(ApiError::new(StatusCode::FORBIDDEN, refusal))
@@ -291,7 +302,9 @@ impl ApiCall {
             pause if pause.is_zero() => {}
             pause => ottla_env::delay(pause).await,
         }
-        let _turn = self.shared.turns.lists.acquire(self.key()).await;
+        let turns = &self.shared.turns;
+        let turns = if self.operation.is_long() { &turns.scans } else { &turns.lists };
+        let _turn = turns.acquire(self.key()).await;
         service.timed(&caller, operation).await
     }
 
@@ -333,6 +346,7 @@ impl ApiOperation {
             ApiRight::Change
                 | ApiRight::Write
                 | ApiRight::Administer
+                | ApiRight::Operate(_)
                 | ApiRight::Cluster(AdminRight::Alter(_))
                 | ApiRight::Link(AdminRight::Alter(_))
         )
@@ -342,8 +356,10 @@ impl ApiOperation {
         if self.is_long() { LINK_OPERATION_TIME_MAX } else { OPERATION_TIME_MAX }
     }
 
-    /// Whether it waits for a distant source, or deletes thousands of things.
+    /// Whether it waits for a distant source, or reads or changes thousands of things.
     fn is_long(&self) -> bool {
-        matches!(self.right, ApiRight::Link(_)) || self.line == "DELETE /v1/namespace"
+        matches!(self.right, ApiRight::Link(_) | ApiRight::Operate(_))
+            || self.line == "DELETE /v1/namespace"
+            || self.line.starts_with("GET /v1/pipeline-instance")
     }
 }

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
 use self::ApiRight::{
-    Administer, ByAcl, Change, Cluster, Link, Login, Open, Records, Session, User, Write,
+    Administer, ByAcl, Change, Cluster, Link, Login, Open, Operate, Records, Session, User, Write,
 };
 use self::OperationScope::{Namespace, Neutral, WholeCluster};
 use super::{
     ApiCall, ApiError, ApiResult, aliases, cluster, cuts, events, groups, links, login, namespaces,
-    openapi, produce, records, reset, schemas, security, security_changes, tables, topic_changes,
-    topics,
+    openapi, pipelines, produce, records, reset, schemas, security, security_changes, sources,
+    tables, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{self, Alter, Describe};
 
@@ -52,7 +52,9 @@ pub(super) enum ApiRight {
     Change,
     /// The same, for a change that commands need also on a node without a console.
     Administer,
-    /// The same, for a write of records.
+    /// The same, for a change of several steps. It has more time, and an entry in the audit log with this action.
+    Operate(&'static str),
+    /// The service layer checks a write of records.
     Write,
 }
 
@@ -72,6 +74,7 @@ impl ApiRight {
                 | Cluster(Alter(_) | AdminRight::SuperUser(_))
                 | Link(Alter(_))
                 | Administer
+                | Operate(_)
                 | Change
                 | Write
         )
@@ -238,6 +241,32 @@ operations! {
     "GET /v1/table", Namespace, ByAcl => tables::get_table;
     /// Drops a table with its files, and ends its topic's table mode. Needs DELETE and ALTER_CONFIGS on the topic.
     "DELETE /v1/table", Namespace, Change => tables::drop_table;
+    /// The pipelines whose transactional ids the user may describe.
+    "GET /v1/pipelines", Namespace, ByAcl => pipelines::list_pipelines;
+    /// A pipeline with its counts. Needs DESCRIBE on its transactional id, `pipeline.NAME.engine`.
+    "GET /v1/pipeline", Namespace, ByAcl => pipelines::get_pipeline;
+    /// Creates a pipeline, or gives it a new version. The user becomes its owner, and needs the rights of its engine.
+    "PUT /v1/pipeline", Namespace, Operate("ApplyPipeline") => pipelines::apply_pipeline;
+    /// Deletes a pipeline with its instances. Its outputs stay. Needs WRITE on its transactional id, and DELETE on its topics.
+    "DELETE /v1/pipeline", Namespace, Operate("DeletePipeline") => pipelines::delete_pipeline;
+    /// Pauses a pipeline. Needs WRITE on its transactional id.
+    "POST /v1/pipeline-pause", Namespace, Operate("PausePipeline") => pipelines::pause_pipeline;
+    /// Resumes a pipeline. Needs WRITE on its transactional id.
+    "POST /v1/pipeline-resume", Namespace, Operate("ResumePipeline") => pipelines::resume_pipeline;
+    /// Running, then failed, then completed instances. Repeat it while `next` is set. Needs READ on the pipeline's state and history topics.
+    "GET /v1/pipeline-instances", Namespace, ByAcl => pipelines::list_instances;
+    /// An instance with its history. Needs READ on the pipeline's state and history topics.
+    "GET /v1/pipeline-instance", Namespace, ByAcl => pipelines::get_instance;
+    /// Runs failed instances again. Repeat it while `next` is set. Needs WRITE on the pipeline's transactional id, and READ and WRITE on its state topic.
+    "POST /v1/pipeline-retry", Namespace, Operate("RetryInstances") => pipelines::retry_instances;
+    /// Forgets failed instances. Repeat it while `next` is set. Needs the rights of a retry.
+    "POST /v1/pipeline-discard", Namespace, Operate("DiscardInstances") => pipelines::discard_instances;
+    /// The sources of ordered appends and the endpoints of steps that the user may describe. Repeat it while `next` is set.
+    "GET /v1/sources", Namespace, ByAcl => sources::list_sources;
+    /// One of them. Needs DESCRIBE on the transactional id of its name.
+    "GET /v1/source", Namespace, ByAcl => sources::get_source;
+    /// Forgets its position or its steps, and ends its holds. Needs WRITE on that id, or ALTER on the cluster.
+    "DELETE /v1/source", Namespace, Administer => sources::delete_source;
     /// The links, without a request to their sources. Needs DESCRIBE on the cluster.
     "GET /v1/links", WholeCluster, Link(Describe) => links::list_links;
     /// Creates a link once its source has answered. A repetition changes nothing. Needs ALTER on the cluster.

@@ -6,6 +6,7 @@ mod failures;
 mod links;
 mod namespaces;
 mod nodes;
+mod pipelines;
 mod storage;
 mod tables;
 
@@ -32,6 +33,10 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         links::each(seen, links::incomplete),
         links::each(seen, links::lagging),
         seen.copies.tables.findings(seen.time_ms),
+        pipelines::failing(seen, options),
+        pipelines::losing_records(seen),
+        pipelines::stages_without_workers(seen, options),
+        pipelines::with_failed_instances(seen),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         namespaces::at_hard_limits(seen),

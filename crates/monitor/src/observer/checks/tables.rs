@@ -49,6 +49,9 @@ fn finding(CrowdedTable { table, percent, main_user }: &CrowdedTable) -> Finding
         }
         BoundedTable::Security(SecurityTable::Aliases) => ("delete unused aliases", "alias list"),
         BoundedTable::Documents => ("delete unused subjects permanently", "schema list"),
+        BoundedTable::OwnedDocuments => {
+            ("delete unused sources and pipelines, and expire steps", "source list")
+        }
         BoundedTable::Security(_) => ("delete unused users, and revoke their tokens", "user list"),
     };
     let has_ids = matches!(table, BoundedTable::TransactionalIds | BoundedTable::OpenTransactions);

@@ -31,6 +31,9 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("schema", &["schemas"]),
     ("link", &["links"]),
     ("table", &["tables"]),
+    ("pipeline", &["pipelines"]),
+    ("source", &["sources"]),
+    ("outbox", &["outboxes"]),
     ("profile", &["profiles"]),
     ("client", &["clients"]),
     ("bench", &["benchmark"]),
@@ -61,6 +64,8 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("schema register", &["create", "add"]),
     ("schema check", &["check-compatibility"]),
     ("link status", &["describe", "show", "get"]),
+    ("pipeline describe", &["status"]),
+    ("pipeline instances", &["instance"]),
     ("table drop", &["delete", "rm"]),
     ("cluster status", &["info", "describe"]),
     ("cluster nodes", &["brokers"]),
@@ -89,13 +94,14 @@ const WAITING_FOR_A_STORE: [&str; 3] =
     ["ottla controller restore", "ottla controller prepare", "ottla object-store check"];
 
 /// The commands that work inside one namespace, by their first words. All others are about the whole cluster.
-const WITHIN_A_NAMESPACE: [&str; 13] = [
+const WITHIN_A_NAMESPACE: [&str; 16] = [
     "topic", "group", "txn", "schema", "alias", "user", "acl", "quota", "table", "apply", "export",
-    "bench", "profile",
+    "bench", "profile", "pipeline", "source", "outbox",
 ];
 
 /// Commands that run as long as their input, their topic or their own duration.
-const STREAMING: [&str; 5] = [
+const STREAMING: [&str; 6] = [
+    "ottla outbox run",
     "ottla topic produce",
     "ottla topic consume",
     "ottla bench produce",

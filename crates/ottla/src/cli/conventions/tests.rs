@@ -102,7 +102,8 @@ fn every_noun_with_commands_has_its_plural() {
     for noun in root.get_subcommands().filter(|noun| noun.has_subcommands()) {
         let name = noun.get_name();
         let has_none = ["quorum", "debug", "bench"].contains(&name);
-        let plural = if name.ends_with('s') { format!("{name}es") } else { format!("{name}s") };
+        let plural =
+            if name.ends_with(['s', 'x']) { format!("{name}es") } else { format!("{name}s") };
         assert!(has_none || root.find_subcommand(plural).is_some(), "{name}");
     }
 }

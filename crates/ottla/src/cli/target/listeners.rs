@@ -34,6 +34,11 @@ impl NodeAddress {
         self.0.listeners().await?.broker(&context()).await
     }
 
+    /// The bootstrap addresses; none if the target names only admin listeners.
+    pub async fn bootstrap(&self) -> Result<Vec<HostPort>, Failure> {
+        Ok(self.0.listeners().await?.bootstrap)
+    }
+
     /// Finds an admin listener.
     ///
     /// # Errors

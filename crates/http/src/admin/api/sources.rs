@@ -1,0 +1,119 @@
+//! The sources of ordered appends, and the endpoints of steps: the transactional ids that own documents.
+
+use axum::http::StatusCode;
+use ottla_appends::{SOURCE_KEY, SOURCE_KIND, listed_summary};
+use ottla_pipelines::PIPELINE_KIND;
+use ottla_service::owned::{OwnerQuery, OwnerSummary};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::table::NoFields;
+use super::{ApiCall, ApiError, ApiResult};
+
+/// A source of ordered appends, or an endpoint of steps.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceReport {
+    /// Its name, which is also its transactional id.
+    pub name: String,
+    /// `source`, `step input` or `step output`.
+    pub kind: String,
+    /// The last position of a source: a number, a pair such as `7:2`, or bytes such as `0xab`.
+    pub position: Option<String>,
+    /// The time of its last change, in milliseconds since 1970.
+    pub changed_ms: i64,
+    /// Its share of the controllers' memory.
+    pub bytes: usize,
+    /// The topics whose records it keeps from retention and key compaction.
+    pub held_topics: Vec<String>,
+}
+
+/// A page of sources and endpoints.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct SourceReportPage {
+    /// In the order of their names.
+    pub items: Vec<SourceReport>,
+    /// The `after` of the next page, which may be empty. Not set after the last one.
+    pub next: Option<String>,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct SourceCursor {
+    /// The `next` of the page before.
+    after: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NamedSource {
+    /// The name of a source or an endpoint.
+    source: String,
+}
+
+impl From<OwnerSummary> for SourceReport {
+    fn from(owner: OwnerSummary) -> Self {
+        let value = owner.value.as_deref().filter(|_| *owner.kind == *SOURCE_KIND);
+        let position = listed_summary(&owner.id, value).and_then(|summary| summary.position);
+        Self {
+            name: owner.id,
+            kind: owner.kind.to_string(),
+            position: position.map(|position| position.to_string()),
+            changed_ms: owner.changed.0,
+            bytes: owner.bytes,
+            held_topics: owner.held_topics,
+        }
+    }
+}
+
+pub(super) async fn list_sources(
+    call: &ApiCall,
+    cursor: SourceCursor,
+) -> ApiResult<SourceReportPage> {
+    let owners = owners_after(call, cursor.after).await?;
+    let next = owners.last().map(|last| last.id.clone());
+    let sources = owners.into_iter().filter(|owner| *owner.kind != *PIPELINE_KIND);
+    Ok(SourceReportPage { items: sources.map(SourceReport::from).collect(), next })
+}
+
+pub(super) async fn get_source(call: &ApiCall, named: NamedSource) -> ApiResult<SourceReport> {
+    let missing = || {
+        let message = "no such source or endpoint that you may describe; see `ottla source list`";
+        ApiError::new(StatusCode::NOT_FOUND, message)
+    };
+    Ok(find(call, &named.source).await?.ok_or_else(missing)?.into())
+}
+
+pub(super) async fn delete_source(call: &ApiCall, named: NamedSource) -> ApiResult<NoFields> {
+    // Refuses the id of a pipeline.
+    find(call, &named.source).await?;
+    let (service, caller) = call.caller()?;
+    Box::pin(service.delete_owned(&caller, &named.source)).await?;
+    Ok(NoFields {})
+}
+
+async fn owners_after(call: &ApiCall, after: String) -> ApiResult<Vec<OwnerSummary>> {
+    let (service, caller) = call.caller()?;
+    let query = OwnerQuery { after, key: SOURCE_KEY.to_owned(), ..OwnerQuery::default() };
+    Ok(Box::pin(service.list_owners(&caller, &query)).await?)
+}
+
+/// The owner of this name, if the user may describe it. The engine of a pipeline is an error.
+async fn find(call: &ApiCall, name: &str) -> ApiResult<Option<OwnerSummary>> {
+    let mut after = name.to_owned();
+    after.pop();
+    loop {
+        let mut page = owners_after(call, after).await?;
+        let Some(last) = page.last() else { return Ok(None) };
+        if last.id.as_str() < name {
+            after = last.id.clone();
+            continue;
+        }
+        page.retain(|owner| owner.id == name);
+        if page.iter().any(|owner| *owner.kind == *PIPELINE_KIND) {
+            let message = "this id belongs to a pipeline; use `ottla pipeline`";
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
+        return Ok(page.pop());
+    }
+}

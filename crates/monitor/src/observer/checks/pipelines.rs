@@ -1,0 +1,102 @@
+//! Checks of pipelines. A paused one has no findings.
+
+use ottla_model::{counted, printable};
+
+use crate::health::Finding;
+use crate::limits::PIPELINE_LOSS_REPORTED;
+use crate::observer::pipelines::ObservedPipeline;
+use crate::observer::{Observation, ObserverOptions, seconds_since};
+
+pub(super) fn failing(seen: &Observation, options: &ObserverOptions) -> Vec<Finding> {
+    let found = unpaused(seen).filter_map(|pipeline| {
+        let error = pipeline.error()?;
+        let seconds = seconds_since(pipeline.failing_since_ms, seen.time_ms);
+        let message = format!("{} has been failing for {seconds} s", title(pipeline));
+        let remedy = "remove the cause; it continues by itself";
+        (seconds.unsigned_abs() >= options.stall_time.as_secs()).then(|| {
+            Finding::new("pipeline_failing", None, message, remedy)
+                .with_evidence([printable(error)])
+                .with_command(command("describe", pipeline))
+        })
+    });
+    found.collect()
+}
+
+pub(super) fn losing_records(seen: &Observation) -> Vec<Finding> {
+    let found = unpaused(seen).filter_map(|pipeline| {
+        let loss = pipeline.figures.last_loss.as_ref()?;
+        let seconds = seconds_since(Some(loss.time), seen.time_ms);
+        let message = format!("records were deleted before {} read them", title(pipeline));
+        let remedy = "produce them again if you can; add workers, or raise maxRunning";
+        (seconds.unsigned_abs() < PIPELINE_LOSS_REPORTED.as_secs()).then(|| {
+            Finding::new("pipeline_loses_records", None, message, remedy)
+                .with_evidence([printable(&loss.message)])
+                .with_command(command("describe", pipeline))
+        })
+    });
+    found.collect()
+}
+
+pub(super) fn stages_without_workers(
+    seen: &Observation,
+    options: &ObserverOptions,
+) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for pipeline in unpaused(seen) {
+        for stage in &pipeline.figures.stages {
+            let seconds = pipeline.unserved_seconds(stage, seen.time_ms);
+            if seconds.unsigned_abs() < options.stall_time.as_secs() {
+                continue;
+            }
+            let name = printable(&stage.name);
+            let message = format!("stage {name} of {} has tasks and no workers", title(pipeline));
+            let evidence = format!(
+                "{} in topic pipeline.{}.{name}.tasks, and no sign of a worker for {seconds} s",
+                counted(stage.waiting.saturating_add(stage.working), "task"),
+                pipeline.name
+            );
+            let remedy = "start its workers, or pause the pipeline; the tasks wait for them";
+            found.push(
+                Finding::new("stage_without_workers", None, message, remedy)
+                    .with_evidence([evidence])
+                    .with_command(command("describe", pipeline)),
+            );
+        }
+    }
+    found
+}
+
+pub(super) fn with_failed_instances(seen: &Observation) -> Vec<Finding> {
+    let affected = unpaused(seen).filter(|pipeline| pipeline.figures.counts.failed > 0);
+    let found = affected.map(|pipeline| {
+        let failed = counted(pipeline.figures.counts.failed, "failed instance");
+        let stages = pipeline.figures.stages.iter().filter(|stage| stage.failed > 0);
+        let evidence =
+            stages.map(|stage| format!("stage {}: {}", printable(&stage.name), stage.failed));
+        let message = format!("{} has {failed}", title(pipeline));
+        let remedy = "remove the cause and retry them, or discard them";
+        Finding::new("pipeline_instances_failed", None, message, remedy)
+            .with_evidence(evidence)
+            .with_command(command("instances", pipeline) + " --state failed")
+    });
+    found.collect()
+}
+
+fn unpaused(seen: &Observation) -> impl Iterator<Item = &ObservedPipeline> {
+    seen.copies.pipelines.0.values().filter(|pipeline| !pipeline.is_paused)
+}
+
+fn title(ObservedPipeline { namespace, name, .. }: &ObservedPipeline) -> String {
+    match namespace.is_default() {
+        true => format!("pipeline {name}"),
+        false => format!("pipeline {name} in namespace {namespace}"),
+    }
+}
+
+/// The names of pipelines and namespaces need no quotes.
+fn command(verb: &str, ObservedPipeline { namespace, name, .. }: &ObservedPipeline) -> String {
+    match namespace.is_default() {
+        true => format!("ottla pipeline {verb} {name}"),
+        false => format!("ottla pipeline {verb} {name} --namespace {namespace}"),
+    }
+}

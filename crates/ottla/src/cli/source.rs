@@ -1,0 +1,132 @@
+//! `ottla source`: the sources of ordered appends, and the endpoints of steps.
+
+use clap::{Args, Subcommand};
+use ottla_client::failure::Failure;
+use ottla_client::http::percent_encoded;
+use ottla_http::{SourceReport, SourceReportPage};
+use ottla_model::TimestampMs;
+use ottla_node::utc;
+use serde::de::IgnoredAny;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::examples::Examples;
+use crate::output::{OutputFormat, confirm, human_bytes, print_json, print_rows, quoted};
+use crate::runtime::block_on;
+
+/// The examples in the help of `ottla source`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla source", &["ottla source list"]),
+    ("ottla source list", &["ottla source list"]),
+    ("ottla source describe", &["ottla source describe billing-db -o json"]),
+    (
+        "ottla source delete",
+        &["ottla source delete billing-db --dry-run", "ottla source delete billing-db --yes"],
+    ),
+];
+
+/// The commands about sources and endpoints.
+#[derive(Debug, Subcommand)]
+pub enum SourceCommand {
+    /// List the sources with their positions, and the endpoints with the topics that they hold.
+    List(NodeArgs),
+    /// Show one source or endpoint.
+    Describe(NamedSourceArgs),
+    /// Forget the position of a source or the steps of an endpoint, and end its holds.
+    ///
+    /// Its writer is fenced. A new one of this name stores records again that it has stored before.
+    Delete {
+        /// Show what would be lost, without changing anything.
+        #[arg(long)]
+        dry_run: bool,
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        source: NamedSourceArgs,
+    },
+}
+
+/// One source or endpoint of a cluster.
+#[derive(Debug, Args)]
+pub struct NamedSourceArgs {
+    /// Name of the source or the endpoint.
+    name: String,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+impl NamedSourceArgs {
+    fn path(&self) -> String {
+        format!("/v1/source?source={}", percent_encoded(&self.name))
+    }
+
+    async fn report(&self) -> Result<SourceReport, Failure> {
+        self.node.address.admin().await?.get(&self.path()).await
+    }
+}
+
+/// Runs a command about sources and endpoints.
+pub fn run_source(command: &SourceCommand) -> Result<(), Failure> {
+    match command {
+        SourceCommand::List(node) => block_on(list(node)),
+        SourceCommand::Describe(source) => {
+            block_on(async { print_reports(&[source.report().await?], source.node.output) })
+        }
+        SourceCommand::Delete { dry_run: true, source, .. } => block_on(async {
+            let message = format!("{}; nothing was changed", loss(&source.report().await?));
+            ChangeReport::dry_run("delete", &source.name, message).print(source.node.output)
+        }),
+        SourceCommand::Delete { yes, source, .. } => block_on(delete(source, *yes)),
+    }
+}
+
+async fn list(node: &NodeArgs) -> Result<(), Failure> {
+    let client = node.address.admin().await?;
+    let mut reports = Vec::new();
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let path = format!("/v1/sources?after={}", percent_encoded(&after));
+        let page: SourceReportPage = client.get(&path).await?;
+        reports.extend(page.items);
+        next = page.next;
+    }
+    print_reports(&reports, node.output)
+}
+
+fn print_reports(reports: &[SourceReport], output: OutputFormat) -> Result<(), Failure> {
+    let heads = ["NAME", "KIND", "POSITION", "CHANGED", ">SIZE", "HELD TOPICS"];
+    let row = |report: &SourceReport| {
+        [
+            report.name.clone(),
+            report.kind.clone(),
+            report.position.clone().unwrap_or("-".to_owned()),
+            utc(TimestampMs(report.changed_ms)),
+            human_bytes(report.bytes as u64),
+            report.held_topics.join(","),
+        ]
+    };
+    match output {
+        OutputFormat::Json => print_json("Source", reports),
+        OutputFormat::Table => print_rows(heads, reports.iter().map(row)),
+    }
+}
+
+async fn delete(args: &NamedSourceArgs, is_confirmed: bool) -> Result<(), Failure> {
+    let client = args.node.address.announced_namespace_admin().await?;
+    if !is_confirmed {
+        let report: SourceReport = client.get(&args.path()).await?;
+        confirm(&format!("{}.", loss(&report)), &args.name, "nothing was changed")?;
+    }
+    client.delete::<IgnoredAny>(&args.path()).await?;
+    let message = format!("{} is deleted", quoted(&args.name));
+    ChangeReport::done("delete", &args.name).saying(message).print(args.node.output)
+}
+
+fn loss(SourceReport { name, kind, changed_ms, .. }: &SourceReport) -> String {
+    format!(
+        "A deletion forgets the progress of {kind} {}, which last changed at {}",
+        quoted(name),
+        utc(TimestampMs(*changed_ms))
+    )
+}
