@@ -4,7 +4,7 @@
 use ottla_control_api::JobStatus;
 use ottla_format::command::WorkOwner;
 use ottla_model::{AclOperation, ResourceType};
-use ottla_service::owned::{OwnedChange, OwnedOutcome, OwnedVersion};
+use ottla_service::owned::{OwnedChange, OwnedHold, OwnedOutcome, OwnedVersion};
 use ottla_service::{Caller, OwnedJobChange};
 
 use super::{Pipelines, change_job, give_up, take_over, topics};
@@ -173,13 +173,16 @@ fn updated(
 async fn create(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> PipelineResult<()> {
     let (source, bounds) = access.bounds(&definition.source).await?;
     let offsets = bounds.iter().map(|bounds| match definition.start {
-        PipelineStart::Earliest => bounds.log_start.0,
-        PipelineStart::Latest => bounds.last_stable.0,
+        PipelineStart::Earliest => bounds.log_start,
+        PipelineStart::Latest => bounds.last_stable,
     });
-    let positions = TopicPositions { topic: source.id, offsets: offsets.collect() };
+    let hold = OwnedHold { topic: source.client_id(), offsets: offsets.collect() };
+    let offsets = hold.offsets.iter().map(|offset| offset.0).collect();
+    let positions = TopicPositions { topic: source.id, offsets };
     let mut progress = PipelineProgress::new(topics::unused_state(access).await?, positions);
     progress.add_version(definition);
     let change = OwnedChange::new(PIPELINE_KIND, OwnedVersion::NONE)
+        .holding(vec![hold])
         .put(PROGRESS_KEY, stored::encode(&progress))
         .put(&version_key(progress.version), definition.encode());
     let id = access.names.transactional_id();
