@@ -145,6 +145,7 @@ impl ProbeNames {
             "subject" => format!("{prefix}{TOPIC}-value"),
             "group" if path.starts_with("/queues") => format!("{prefix}workers"),
             "group" | "consumer_group_id" => format!("{prefix}{GROUP}"),
+            "source" => format!("{prefix}importer"),
             "instance" | "consumer_id" => "reader".to_owned(),
             "name" if path.contains("configs") => "retention.ms".to_owned(),
             "name" => ".drafts".to_owned(),
@@ -180,6 +181,7 @@ impl ProbeNames {
             }
             "fetchQueue" => json!({"topics": [topic], "format": "avro"}),
             "acknowledgeQueue" => json!({"acknowledgements": [{"receipt": self.receipt}]}),
+            "appendToSource" => json!({"advance_to": 9}),
             "produceEvents" => json!({"specversion": "1.0", "id": "1", "source": "a", "type": "b"}),
             "produceV2" | "producePartitionV2" => json!({"records": [{"value": "AA=="}]}),
             "produceRecords" => json!({"value": {"type": "STRING", "data": "other"}}),
@@ -216,7 +218,8 @@ async fn start(scratch: &Scratch) -> Result<TeamNode> {
         for command in [
             format!("user create {user} --new-password-file {}", password.display()),
             format!(
-                "acl create --allow-principal {user} --operation all --topic * --group * --cluster"
+                "acl create --allow-principal {user} --operation all --topic * --group * --cluster \
+                 --transactional-id *"
             ),
         ] {
             node.node.ask_as_client(&format!("{command} --namespace {namespace}")).await?;
@@ -251,6 +254,7 @@ async fn fill(owner: &ListenerClients) -> Result<ProbeNames> {
     rest.post(&format!("/consumers/{GROUP}/instances/reader/offsets"), &offsets)
         .await?
         .json(200)?;
+    rest.post("/sources/importer/records", &json!({"advance_to": 7})).await?.json(200)?;
     until_committed(catalog, &format!("{TABLES}/{TOPIC}")).await?;
     fetch["timeout"] = 60_000.into();
     let locked = rest.post("/queues/workers/fetch", &fetch).await?.json(200)?;
