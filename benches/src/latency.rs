@@ -34,7 +34,7 @@ fn settings(bootstrap: &str) -> ClientConfig {
 }
 
 /// Sends the result of every delivery as soon as it is known.
-struct DeliverySender(Sender<KafkaResult<()>>);
+pub struct DeliverySender(pub Sender<KafkaResult<()>>);
 
 impl ClientContext for DeliverySender {}
 

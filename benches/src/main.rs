@@ -30,6 +30,8 @@
 //! | `http` | look-ups and memory of the schema registry; produce over REST; validation of Avro |
 //! | `iceberg` | a table of Avro records beside the Connect sink of Apache Iceberg: processor time and memory |
 //! | `link` | a link beside MirrorMaker 2: processor time and lag; its memory with 10,000 partitions |
+//! | `outbox` | the outbox relay beside Debezium: rows per second and memory |
+//! | `pipeline` | a pipeline beside three stages that are chained by hand with transactions: rate and latency |
 //! | `remote` | latency and objects of a cluster's object route, on a store as slow as a remote one |
 //!
 //! A run that names no case has those down to `admin`. The next cases share their servers, in [`three_zones`]:
@@ -229,9 +231,11 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "http" => cases::http::run(bench).await,
         "iceberg" => Box::pin(cases::iceberg::run(bench)).await,
         "link" => cases::link::run(bench).await,
+        "outbox" => Box::pin(cases::outbox::run(bench)).await,
+        "pipeline" => cases::pipeline::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, link, recovery, remote, {}",
+            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, link, outbox, pipeline, recovery, remote, {}",
             DEFAULT_CASES.join(", "),
             ZONE_CASES.join(", ")
         ),

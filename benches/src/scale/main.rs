@@ -4,7 +4,7 @@
 //! `cargo run --release -p ottla-benches --bin ottla-scale -- CASE...`, the first five when none is
 //! named. Each case starts servers of its own, puts a load on them, mostly raw producers of a fixed rate
 //! ([`ottla_tests::paced`]), and prints a table; each figure is a single run, unless its case says otherwise.
-//! No figure here has a target, but `flat` fails when something grows, and `memory` and `bucket` above their limits.
+//! No figure here has a target, but `flat` and `instances` fail when something grows, and `memory` and `bucket` above their limits.
 //!
 //! | Case | Asks |
 //! | --- | --- |
@@ -24,6 +24,7 @@
 //! | `guarantees` | whether a guaranteed rate holds under threefold overload, also among 1,000 namespaces (`OTTLA_SCALE_NAMESPACES`; `OTTLA_SCALE_FLOW=fetch` for one flow) |
 //! | `retention` | what it costs to find and to trim expired records, without a server |
 //! | `bucket` | whether a short retention bounds the size of the bucket |
+//! | `instances` | whether a million waiting instances of a pipeline cost the controllers anything (`OTTLA_SCALE_INSTANCES`) |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
 //! | `steady` | what grows during an hour of many small batches (`OTTLA_SCALE_SECONDS`) |
 //! | `cluster` | what 10,000 and 100,000 partitions cost six brokers and three controllers |
@@ -45,6 +46,7 @@ mod fetches;
 mod flat;
 mod growth;
 mod guarantees;
+mod instances;
 mod key_compaction;
 mod measurement;
 mod memory;
@@ -86,13 +88,14 @@ async fn main() -> Result<()> {
             "guarantees" => guarantees::run().await,
             "retention" => retention::run().await,
             "bucket" => bucket::run().await,
-"flat" => flat::run().await,
+            "instances" => instances::run().await,
+            "flat" => flat::run().await,
             "steady" => steady::run().await,
             "cluster" => cluster::run().await,
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, guarantees, retention, bucket, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, guarantees, retention, bucket, instances, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }

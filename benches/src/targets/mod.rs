@@ -7,6 +7,8 @@ pub mod embedded;
 pub mod http;
 pub mod iceberg;
 pub mod link;
+pub mod outbox;
+pub mod pipeline;
 pub mod zones;
 
 use serde::{Deserialize, Serialize};
