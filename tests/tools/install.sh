@@ -37,10 +37,10 @@ LANES=(
 )
 
 CLIENTS="librdkafka go java kcat node old-confluent python"
-OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring prometheus promtool rsyslog vault versitygw"
+OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring postgres prometheus promtool rsyslog vault versitygw"
 OF_RELEASE="$CLIENTS node-native rskafka deploy-tests helm last-release promtool"
 OF_RELEASE+=" binding-tests java-binding pkg-config ruby valgrind"
-OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests postgres rust-tests"
+OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests rust-tests"
 
 say() { printf 'tools: %s\n' "$*"; }
 has() { command -v "$1" >/dev/null 2>&1; }
@@ -87,7 +87,7 @@ version_of() {
     linters)
       echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION $ESLINT_VERSION $ESLINT_JS_VERSION" \
         "$ESLINT_GLOBALS_VERSION $TYPESCRIPT_VERSION $NODE_TYPES_VERSION" \
-        "$(checksum tests/lint tests/deploy/requirements.txt bindings/node/package.json)"
+        "$(checksum tests/lint tests/deploy/requirements.txt tests/clients/python/requirements.txt bindings/node/package.json)"
       ;;
     *) return 1 ;;
   esac
@@ -574,6 +574,7 @@ install_postgres() {
   fi
   "$tools/postgres/bin/initdb" --version
   "$tools/postgres/bin/psql" --version
+  "$tools/postgres/bin/pgbench" --version
 }
 
 # ruff, mypy, ESLint, tsc, Checkstyle and shellcheck, for `make verify`.
@@ -581,8 +582,10 @@ install_linters() {
   local to=$tools/shellcheck
   need_python
   python3 -m venv --clear "$tools/linters"
-  # pytest, koffi and @types/node have the types that the packages in bindings/ use.
-  pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION" "$(grep '^pytest==' tests/deploy/requirements.txt)"
+  # pytest, koffi and @types/node have the types that the packages in bindings/ use; the two clients those of examples/.
+  pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION" "$(grep '^pytest==' tests/deploy/requirements.txt)" \
+    "$(sed -n 's/^psycopg.*==/psycopg==/p' tests/clients/python/requirements.txt)" \
+    "$(sed -n 's/^confluent-kafka.*==/confluent-kafka==/p' tests/clients/python/requirements.txt)"
   link ruff "$tools/linters/bin/ruff"
   link mypy "$tools/linters/bin/mypy"
   need_npm

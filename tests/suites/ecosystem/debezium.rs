@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ottla_tests::connect::ConnectWorker;
 use ottla_tests::ottla::Ottla;
+use ottla_tests::postgres::Postgres;
 use ottla_tests::{Route, Scratch, topic};
 use serde_json::{Value, json};
 
-use super::postgres::Postgres;
 use super::until;
 
 /// Debezium's name for the topic of the table.

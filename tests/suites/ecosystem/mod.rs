@@ -7,7 +7,6 @@ mod debezium;
 pub mod migration;
 mod mirror_maker;
 mod offsets_topic;
-mod postgres;
 mod protocols;
 mod rsyslog;
 mod streams;

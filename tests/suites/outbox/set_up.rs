@@ -1,0 +1,51 @@
+//! Each fault of the database's set-up is named, with its remedy.
+
+use anyhow::{Result, ensure};
+use ottla_tests::process::output;
+use ottla_tests::relay::OutboxRelay;
+use ottla_tests::wait::SOON;
+
+use super::OutboxRig;
+
+/// Runs `ottla outbox check`, which must fail with all these texts. Returns its errors.
+pub(super) async fn refusal(relay: &OutboxRelay, texts: &[&str]) -> Result<String> {
+    let checked = output(relay.command("check")?, b"", SOON).await?;
+    let errors = String::from_utf8(checked.stderr)?;
+    let has_all = texts.iter().all(|text| errors.contains(text));
+    ensure!(!checked.status.success() && has_all, "expected {texts:?}: {errors}");
+    Ok(errors)
+}
+
+#[tokio::test]
+async fn the_remedies_of_the_check_lead_to_a_relay_with_the_least_rights() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let mut rig =
+        OutboxRig::start("set-up", &["wal_level=replica", "max_replication_slots=0"]).await?;
+    let tables = "CREATE ROLE relay LOGIN; CREATE UNLOGGED TABLE odd (id int); CREATE TABLE heir () INHERITS (odd)";
+    rig.database.sql(tables).await?;
+    refusal(&rig.relay(&["--table=missing"]), &["has no table missing"]).await?;
+    let faults = ["--key-column", "--payload-column", "SET LOGGED", "inherit", "primary key"];
+    refusal(&rig.relay(&["--table=odd", "--delete"]), &faults).await?;
+
+    let url = rig.database.url().replace("postgres@", "relay@");
+    let mut relay = OutboxRelay::new(&rig.scratch, &url, &rig.server.bootstrap(), &["--delete"]);
+    let errors = refusal(&relay, &["SET wal_level = logical", "max_replication_slots"]).await?;
+    relay.start_refused("wal_level").await?;
+    rig.database.settings.clear();
+    rig.database.restart().await?;
+    for statement in ["GRANT ", "CREATE PUBLICATION ", "ALTER ROLE "] {
+        refusal(&relay, &[statement]).await?;
+        let remedy = errors.lines().find_map(|line| Some(&line[line.find(statement)?..]));
+        rig.database.sql(remedy.unwrap()).await?;
+    }
+    assert!(output(relay.command("check")?, b"", SOON).await?.status.success());
+    assert_eq!(rig.database.sql("SELECT count(*) FROM pg_replication_slots").await?, "0\n");
+
+    rig.insert(&["old"]).await?;
+    relay.start().await?;
+    rig.insert(&["new"]).await?;
+    rig.expect(&["old", "new"]).await?;
+    rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
+    rig.done();
+    Ok(())
+}
