@@ -175,3 +175,20 @@ async fn reads_and_lists_continue_over_their_pages() {
         query.after = page.last().map(|last| last.id.clone()).unwrap_or_default();
     }
 }
+
+#[tokio::test]
+async fn a_version_from_before_a_restore_is_confirmed_only_if_it_is_the_present_one() {
+    let world = World::start().await;
+    let service = world.broker.service();
+    let caller = caller();
+    service.change_owned(&caller, "id", &first_change()).await.unwrap();
+    let present = service.read_owned(&caller, "id", "").await.unwrap().version;
+    let earlier = OwnedVersion { nonce: 1, ..present };
+    for (version, is_kept) in [
+        (earlier, true),
+        (OwnedVersion { losses: 7, ..present }, true),
+        (OwnedVersion { losses: 7, ..earlier }, false),
+    ] {
+        assert_eq!(service.await_owned_archive(&caller, "id", version).await, Ok(is_kept));
+    }
+}
