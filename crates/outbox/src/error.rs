@@ -99,7 +99,11 @@ impl From<ottla_library::Error> for OutboxError {
         let of_kind = |kind| Self::new(kind, error.to_string());
         match error.kind() {
             ErrorKind::Unavailable => of_kind(OutboxErrorKind::Transient),
-            ErrorKind::Conflict | ErrorKind::Abort => of_kind(OutboxErrorKind::Stale),
+            // The library's message has the position as bytes, which say nothing to a person.
+            ErrorKind::Conflict => Self::new(
+                OutboxErrorKind::Stale,
+                "the stored position has changed, by a late commit or a restore of Ottla",
+            ),
             ErrorKind::Denied => of_kind(OutboxErrorKind::Denied),
             ErrorKind::Fenced => of_kind(OutboxErrorKind::Fault)
                 .with_advice("another relay with this --name has taken over, so this one stops"),

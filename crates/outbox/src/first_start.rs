@@ -10,7 +10,7 @@
 use ottla_library::Ottla;
 
 use crate::error::{OutboxError, Result};
-use crate::limits::{LONG_QUERY_TIMEOUT, PENDING_BYTES_MAX};
+use crate::limits::LONG_QUERY_TIMEOUT;
 use crate::mapping::{RowMapper, memory_of};
 use crate::options::{ExistingRows, RelayOptions};
 use crate::position::{
@@ -150,7 +150,7 @@ impl FirstStart<'_, '_> {
             };
             bytes += memory_of(&record, &values);
             records.push(record);
-            if bytes >= PENDING_BYTES_MAX {
+            if bytes >= self.options.batch_bytes {
                 self.sink.append(&std::mem::take(&mut records)).await?;
                 bytes = 0;
             }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The memory of the rows that wait for an append. As many are in flight meanwhile.
-pub const PENDING_BYTES_MAX: usize = 6 << 20;
+/// The largest batch that the options may ask for. It must commit well within the time-out of an append.
+pub const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// The memory of the keys that wait for the archive before their deletion: seconds of rows at full speed.
 pub const UNDELETED_BYTES_MAX: usize = 8 << 20;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_model::TopicName;
 
 use crate::error::{OutboxError, Result};
-use crate::limits::NAME_BYTES_MAX;
+use crate::limits::{BATCH_BYTES_MAX, NAME_BYTES_MAX};
 use crate::postgres::DatabaseAddress;
 
 /// The table, its way into topics, and the names of the relay.
@@ -34,6 +34,8 @@ pub struct RelayOptions {
     pub deletes: bool,
     /// Takes the rows that cannot be produced. `None`: such a row stops the relay.
     pub dead_letter_topic: Option<String>,
+    /// The memory of the rows that wait for an append. As many are in flight meanwhile.
+    pub batch_bytes: usize,
     /// The time in which the database must answer at the start. Later outages have no bound.
     pub start_timeout: Duration,
 }
@@ -143,6 +145,9 @@ impl RelayOptions {
         if !has_length(&self.publication()) {
             return Err(OutboxError::usage("--publication takes 1 to 63 bytes"));
         }
+        if !(1..=BATCH_BYTES_MAX).contains(&self.batch_bytes) {
+            return Err(OutboxError::usage("--batch-size takes 1 byte to 64MiB"));
+        }
         match self.dead_letter_topic.as_deref().map(TopicName::new) {
             Some(Err(error)) => Err(OutboxError::usage(format!("--dead-letter-topic: {error}"))),
             _ => Ok(()),
@@ -172,6 +177,7 @@ impl RelayOptions {
             adopts_slot: false,
             deletes: false,
             dead_letter_topic: None,
+            batch_bytes: 1 << 20,
             start_timeout: Duration::ZERO,
         }
     }

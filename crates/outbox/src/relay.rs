@@ -152,7 +152,7 @@ impl<'a> TableRelay<'a> {
         let options = self.options;
         let sink = match self.sink.take() {
             Some(mut sink) => {
-                sink.check_owner().await?;
+                sink.resume().await?;
                 sink
             }
             None => {

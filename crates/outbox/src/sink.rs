@@ -42,6 +42,12 @@ impl<'a> RelaySink<'a> {
         Ok(self.position()?.map(|position| position.mark).unwrap_or_default())
     }
 
+    /// Learns the outcome of an append that the last session has cancelled. Fails if another relay has taken over.
+    pub async fn resume(&mut self) -> Result<()> {
+        self.stored = patiently(async || self.source.append(&[]).await).await?.position;
+        Ok(())
+    }
+
     /// Fails if another relay has taken over, or the position is not the known one.
     pub async fn check_owner(&mut self) -> Result<()> {
         Ok(self.try_append(&[]).await?)

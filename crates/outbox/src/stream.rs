@@ -19,8 +19,8 @@ use crate::decoder::{DecodedRows, DeletionKeys, SlotDecoder};
 use crate::error::Result;
 use crate::history::{check_origin, origin_on};
 use crate::limits::{
-    CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, PENDING_BYTES_MAX,
-    RETAINED_WARNING_BYTES, SILENCE_MIN, STATUS_INTERVAL_MAX, UNDELETED_BYTES_MAX,
+    CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, RETAINED_WARNING_BYTES,
+    SILENCE_MIN, STATUS_INTERVAL_MAX, UNDELETED_BYTES_MAX,
 };
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
@@ -117,7 +117,7 @@ impl SlotSession<'_> {
         let mut released = self.released.subscribe();
         let mut heard = Instant::now();
         let has_room = |rows: &DecodedRows| {
-            rows.bytes < PENDING_BYTES_MAX && rows.fault.is_none() && !rows.is_last
+            rows.bytes < self.options.batch_bytes && rows.fault.is_none() && !rows.is_last
         };
         // Rows may have arrived with the beginning of the stream.
         self.decode(connection, &mut decoder).await?;

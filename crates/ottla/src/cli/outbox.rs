@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use ottla_client::cluster::broker_addresses;
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_config::{ByteSize, parse_size};
 use ottla_env::delay;
 use ottla_library::{Options, Ottla};
 use ottla_outbox::{
@@ -110,6 +111,9 @@ struct RelayFlags {
     /// Topic for rows that cannot be produced. Without it, such a row stops the relay.
     #[arg(long, value_name = "TOPIC")]
     dead_letter_topic: Option<String>,
+    /// Memory of the rows of one append. More is faster on a store with a high latency.
+    #[arg(long, value_name = "SIZE", default_value = "2MiB", value_parser = parse_size)]
+    batch_size: ByteSize,
     #[command(flatten)]
     record: RecordColumnFlags,
 }
@@ -169,6 +173,7 @@ impl RelayFlags {
             adopts_slot: self.adopt_slot,
             deletes: self.delete,
             dead_letter_topic: self.dead_letter_topic.clone(),
+            batch_bytes: self.batch_size.as_usize(),
             start_timeout: DEADLINE.timeout().unwrap_or(START_TIMEOUT),
         })
     }
