@@ -35,7 +35,7 @@ test('the graph has counts, and a stage without workers is named', async t => {
   await page.getByRole('link', { name: 'orders' }).first().press('Enter')
   await page.sees('Stage pack has 2 tasks and no workers')
   await node(page, 'bill').filter({ hasText: 'completed2' }).waitFor()
-  assert.equal(await node(page, 'price').textContent(), 'pricewaiting0working0failed1completed2')
+  assert.equal(await node(page, 'price').textContent(), 'pricewaiting0working0retrying0failed1completed2')
   const [price, bill, pack, ship] = await Promise.all(['price', 'bill', 'pack', 'ship'].map(name => node(page, name).boundingBox()))
   assert.ok(price.x < bill.x && bill.x === pack.x && pack.x < ship.x && bill.y < pack.y)
   assert.equal(await page.locator('.graph path').count(), 5)

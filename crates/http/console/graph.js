@@ -4,7 +4,7 @@ import { h } from './dom.js'
 
 /** In pixels, as in `.graph` of the style sheet. */
 const NODE_WIDTH = 200
-const NODE_HEIGHT = 112
+const NODE_HEIGHT = 128
 const COLUMN_GAP = 64
 const ROW_GAP = 24
 

@@ -22,7 +22,7 @@ pub struct PipelineClient(NodeClient);
 
 /// The instances of a list.
 #[derive(Clone, Copy, Debug)]
-pub struct InstanceFilter<'a> {
+pub struct InstanceChoice<'a> {
     /// Only those that are `running`, `failed` or `completed`.
     pub state: Option<&'a str>,
     /// Only those in which this stage is running, retrying or failed.
@@ -72,7 +72,7 @@ impl PipelineClient {
     pub async fn instances(
         &self,
         name: &str,
-        filter: InstanceFilter<'_>,
+        filter: InstanceChoice<'_>,
     ) -> Result<PipelineInstancePage, Failure> {
         let mut all = PipelineInstancePage::default();
         loop {

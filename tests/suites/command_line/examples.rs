@@ -48,9 +48,9 @@ p = Producer({'bootstrap.servers': '10.0.0.1:9092', 'transactional.id': 'billing
 p.init_transactions(); p.begin_transaction(); p.produce('orders', 'open'); p.flush()";
 
 /// Makes the pipeline `billing`, whose two instances fail.
-const FAILED_INSTANCE: &str = r#"ottla apply -f - <<< '{topics: [{name: payments, partitions: 1}],
-        pipelines: [{name: billing, source: payments, stages: [{name: price}]}]}' &&
-    seq 2 | ottla topic produce payments &&
+const FAILED_INSTANCE: &str = r#"ottla apply -f - <<< '{topics: [{name: receipts, partitions: 1}],
+        pipelines: [{name: billing, source: receipts, stages: [{name: price}]}]}' &&
+    seq 2 | ottla topic produce receipts &&
     ottla topic consume pipeline.billing.price.tasks --count 2 |
     sed 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
     ottla topic produce pipeline.billing.price.results"#;

@@ -79,6 +79,7 @@ impl PipelineSite {
         shell.args(["-ec", &format!("{FUNCTIONS}{script}")]).current_dir(&self.folder).env_clear();
         shell.env("PATH", format!("{programs}:/usr/bin:/bin")).env("HOME", &self.folder);
         shell.env("OTTLA_BOOTSTRAP", self.node.bootstrap());
+        shell.env("OTTLA_ADMIN", format!("127.0.0.1:{}", self.node.admin_port()));
         shell.envs(self.login.iter().map(|[name, value]| (name, value)));
         let ended = process::output(shell, b"", SOON).await?;
         let output = String::from_utf8(ended.stdout)?;

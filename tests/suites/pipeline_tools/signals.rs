@@ -1,5 +1,7 @@
 //! The findings and the metrics of pipelines.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
@@ -55,7 +57,10 @@ async fn only_a_stage_without_workers_of_a_running_pipeline_is_reported() -> Res
         .set("group.id", "pipeline.billing.classic.workers")
         .create()?;
     consumer.subscribe(&["pipeline.billing.classic.tasks"])?;
-    consumer.poll(SOON).context("no task")??;
+    let wait = Wait::new("a task", SOON);
+    while consumer.poll(Duration::ZERO).transpose()?.is_none() {
+        wait.pause().await?;
+    }
     let fetch = json!({"topics": ["pipeline.billing.http.tasks"], "timeout": 30_000});
     let fetched =
         site.node.rest().post("/queues/pipeline.billing.http.queue/fetch", &fetch).await?;

@@ -90,7 +90,7 @@ function pauseButton ({ definition: { name }, state }, refresh) {
 function countedGraph (status) {
   /** @param {StageStatus} stage */
   const draw = stage => {
-    const figures = Object.entries({ waiting: stage.waiting, working: stage.working + stage.retrying, failed: stage.failed, completed: stage.completed })
+    const figures = Object.entries({ waiting: stage.waiting, working: stage.working, retrying: stage.retrying, failed: stage.failed, completed: stage.completed })
     const tone = stage.failed > 0 ? 'critical' : isUnserved(status, stage) ? 'warning' : 'neutral'
     return h(`div.stage.${tone}`,
       link('pipelines', { pipeline: status.definition.name, stage: stage.name }, stage.name),
@@ -111,7 +111,6 @@ function stageTable ({ definition, stages }) {
     ['Tasks', stage => topicLink(`pipeline.${definition.name}.${stage.name}.tasks`)],
     ['>Attempts', ofDefinition(declared => count(declared.retries + 1))],
     ['>Time-out', ofDefinition(declared => duration(declared.timeoutMs / 1000))],
-    ['>Retrying', stage => count(stage.retrying)],
     ['>Members', stage => count(stage.workers)]
   ]
   return table(columns, stages)

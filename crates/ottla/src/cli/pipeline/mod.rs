@@ -5,7 +5,7 @@ mod text;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_operations::pipelines::{InstanceFilter, PipelineClient, PipelineCounts, PipelineState};
+use ottla_operations::pipelines::{InstanceChoice, PipelineClient, PipelineCounts, PipelineState};
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -188,7 +188,7 @@ async fn instances(args: &InstancesArgs) -> Result<(), Failure> {
         };
     }
     let state = args.state.as_deref();
-    let filter = InstanceFilter { state, stage: args.stage.as_deref(), limit: args.limit };
+    let filter = InstanceChoice { state, stage: args.stage.as_deref(), limit: args.limit };
     let page = client.instances(name, filter).await?;
     match node.output {
         OutputFormat::Json => print_json("PipelineInstance", &page.instances)?,
