@@ -74,7 +74,8 @@ impl Diamond {
         let wait = Wait::new("the progress of the pipeline", COMPLETE_WITHIN);
         loop {
             self.workers.iter_mut().try_for_each(Worker::check_running)?;
-            let described = pipeline::describe(&self.cluster.brokers[0], PIPELINE).await;
+            let broker = self.cluster.brokers.iter().find(|broker| broker.is_running());
+            let described = pipeline::describe(broker.context("no broker runs")?, PIPELINE).await;
             if let Ok(status) = &described {
                 ensure!(status["counts"]["failed"] == 0, "an instance has failed: {status}");
                 if status.pointer(pointer).and_then(Value::as_u64) >= Some(least) {
@@ -108,8 +109,9 @@ impl Diamond {
         Ok(())
     }
 
-    /// Sends the orders below `orders`, with a kill after half of them. Returns when the pipeline completes these again.
-    async fn send_through(&mut self, kill: Kill, orders: u64) -> Result<()> {
+    /// Sends the orders below `orders`, with a kill after half of them. Returns when instances complete again.
+    /// A killed node starts at once, or with `stays_down` only then.
+    async fn send_through(&mut self, kill: Kill, stays_down: bool, orders: u64) -> Result<()> {
         let status = self.until("/broker", FIRST_BROKER as u64).await?;
         let engine = status["broker"].as_u64().context("no broker")? as usize - FIRST_BROKER;
         let before_kill = self.sent.midpoint(orders);
@@ -126,9 +128,12 @@ impl Diamond {
             Kill::Leader => self.cluster.kill_leader().await.map(drop)?,
         }
         self.send_until(orders).await?;
-        self.cluster.start().await?;
+        if !stays_down {
+            self.cluster.start().await?;
+        }
         // Instances that wait for a timeout may be left for the next kill.
-        self.until("/counts/completed", before_kill + 1).await.map(drop)
+        self.until("/counts/completed", before_kill + 1).await?;
+        self.cluster.start().await.map(drop)
     }
 }
 
@@ -153,7 +158,8 @@ async fn every_instance_of_a_diamond_completes_once_through_kills_of_workers_bro
     println!("{:.1?}: all workers serve", begin.elapsed());
     for (number, kill) in (1..).zip(&kills) {
         let until = orders * number / kills.len() as u64;
-        let sent = diamond.send_through(*kill, until).await;
+        let stays_down = short_or(false, number % 2 == 0);
+        let sent = diamond.send_through(*kill, stays_down, until).await;
         sent.with_context(|| format!("kill {number}: {kill:?}"))?;
         println!("{:.1?}: continues after {kill:?}", begin.elapsed());
     }
