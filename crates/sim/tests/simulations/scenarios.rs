@@ -126,3 +126,13 @@ fn each_change_has_one_event_in_order_through_kills() {
 fn old_records_change_their_storage_class_once_through_kills() {
     assert_rules_hold(Subject::Classes);
 }
+
+#[test]
+fn a_source_has_exactly_the_records_up_to_its_position() {
+    assert_rules_hold(Subject::Appends);
+}
+
+#[test]
+fn one_result_of_each_stage_counts_and_no_task_is_early() {
+    assert_rules_hold(Subject::Pipelines);
+}

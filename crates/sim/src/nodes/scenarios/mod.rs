@@ -10,6 +10,7 @@
 
 #![allow(clippy::print_stdout, reason = "the caller reads the findings")]
 
+mod appends;
 mod balanced;
 mod classes;
 mod client_view;
@@ -27,6 +28,7 @@ mod merges;
 mod namespaces;
 mod observer;
 mod outages;
+mod pipelines;
 mod restores;
 mod rights;
 mod rule_defect;
@@ -110,6 +112,10 @@ pub enum Subject {
     Events,
     /// The move of old records to a storage class.
     Classes,
+    /// The engine of a pipeline.
+    Pipelines,
+    /// Ordered appends.
+    Appends,
 }
 
 struct Scenario {
@@ -121,7 +127,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 25] = [
+    const ALL: [Self; 27] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -147,6 +153,8 @@ impl Subject {
         Self::Tables,
         Self::Events,
         Self::Classes,
+        Self::Pipelines,
+        Self::Appends,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -176,6 +184,8 @@ impl Subject {
             Self::Tables => tables::SCENARIOS,
             Self::Events => events::SCENARIOS,
             Self::Classes => classes::SCENARIOS,
+            Self::Pipelines => pipelines::SCENARIOS,
+            Self::Appends => appends::SCENARIOS,
         }
     }
 }

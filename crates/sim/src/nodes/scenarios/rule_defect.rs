@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use super::links;
 use super::share::ShareDefect;
-use super::{classes, merges, transaction_defects};
+use super::{appends, classes, merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
 
@@ -171,6 +171,12 @@ pub enum RuleDefect {
     MoveDoublesEvent,
     /// The commit of a transition does not name the class of its object.
     ClassNotRecorded,
+    /// The position of a source is stored before its records are committed.
+    PositionStoredApart,
+    /// The commit of a pipeline lacks its positions, so the next engine lets a second result count.
+    ResultCountedTwice,
+    /// A stored pipeline lacks one condition of a stage.
+    TaskIssuedEarly,
     /// A rule of share groups is missing.
     Share(ShareDefect),
 }
@@ -284,6 +290,13 @@ impl ControlPlane for BrokenRule {
                 RuleDefect::ClassNotRecorded,
                 commit @ (CommandBody::CommitMerge(_) | CommandBody::CommitOutput(_)),
             ) => self.inner.propose(classes::without_class(commit.clone())),
+            (RuleDefect::PositionStoredApart, CommandBody::ChangeOwned(change)) => {
+                Box::pin(appends::commit_apart(Arc::clone(&self.inner), change.clone()))
+            }
+            (
+                RuleDefect::ResultCountedTwice | RuleDefect::TaskIssuedEarly,
+                CommandBody::ChangeOwned(change),
+            ) => super::pipelines::propose(&*self.inner, self.defect, change.clone()),
             (RuleDefect::EpochNotCarried, _) => self.inner.propose(command.open().1),
             (RuleDefect::Share(defect), _) => defect.propose(&*self.inner, command),
             _ => transaction_defects::propose(&self.inner, self.defect, command),
