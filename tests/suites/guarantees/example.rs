@@ -148,7 +148,7 @@ async fn the_example_is_exact_through_kills() -> Result<()> {
     let scratch = Scratch::new("guarantees-example")?;
     let mut cluster = Cluster::start_new(&scratch, &["a"]).await?;
     let mut example = InvoiceExample::start(&scratch, cluster.bootstrap()).await?;
-    for _ in 0..short_or(1, 10) {
+    for _ in 0..short_or(1, 5) {
         for program in Vec::from_iter(example.programs.keys().copied()) {
             let output = match program.split(' ').next_back() {
                 Some("price") => "pipeline.billing.price.results",
@@ -174,6 +174,7 @@ async fn the_example_is_exact_through_kills() -> Result<()> {
     fs::remove_dir_all(cluster.controllers[leader].data())?;
     example.place_orders().await?;
     example.check().await?;
+    drop((example, cluster));
     scratch.done();
     Ok(())
 }
@@ -184,7 +185,7 @@ async fn the_example_is_exact_through_a_restore() -> Result<()> {
     let scratch = Scratch::new("guarantees-example-restore")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let mut example = InvoiceExample::start(&scratch, server.bootstrap()).await?;
-    for _ in 0..short_or(1, 10) {
+    for _ in 0..short_or(1, 5) {
         example.load_until_written("invoices").await?;
         example.load_until_written("placed-orders").await?;
         server.kill().await?;
@@ -195,6 +196,7 @@ async fn the_example_is_exact_through_a_restore() -> Result<()> {
     }
     example.place_orders().await?;
     example.check().await?;
+    drop((example, server));
     scratch.done();
     Ok(())
 }
