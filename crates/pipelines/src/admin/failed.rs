@@ -11,7 +11,7 @@ use crate::limits::{HANDLED_INSTANCES_MAX, QUEUED_MAX};
 use crate::log::{PipelineAccess, PipelineWriter};
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceKey, InstanceRecord, PROGRESS_KEY, PipelineDocuments,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, PROGRESS_KEY, PipelineDocuments,
     RUNNING_PARTITION, StagePhase, WRITER_KEY, version_key,
 };
 
@@ -108,7 +108,7 @@ async fn plan(
     let cursor = selection
         .cursor
         .as_deref()
-        .map(|id| InstanceKey::parse(id, None).ok_or_else(invalid_cursor));
+        .map(|id| InstanceId::parse(id, None).ok_or_else(invalid_cursor));
     let slot =
         selection.from_stage.as_deref().map(|stage| find_slot(&documents, stage)).transpose()?;
     if action == FailedAction::Retry && documents.progress.counts.queued >= QUEUED_MAX {
@@ -144,7 +144,7 @@ async fn plan(
 impl FailedPlan {
     fn add(
         &mut self,
-        key: InstanceKey,
+        key: InstanceId,
         mut record: InstanceRecord,
         action: FailedAction,
         slot: Option<usize>,

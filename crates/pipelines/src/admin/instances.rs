@@ -20,7 +20,7 @@ use crate::reports::{
     PipelineInstanceQuery, PipelineInstanceState as State,
 };
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceKey, InstanceRecord, PipelineDocuments, RUNNING_PARTITION,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, PipelineDocuments, RUNNING_PARTITION,
     StagePhase,
 };
 
@@ -31,8 +31,8 @@ const SECTIONS: [(State, &str); 3] =
 /// The instances that a scan of the running or the failed partition looks for.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct InstanceFilter {
-    pub only: Option<InstanceKey>,
-    pub from: Option<InstanceKey>,
+    pub only: Option<InstanceId>,
+    pub from: Option<InstanceId>,
     /// The stage that is active or has failed.
     pub slot: Option<usize>,
 }
@@ -40,9 +40,9 @@ pub(super) struct InstanceFilter {
 /// The last records of the first instances that pass a filter.
 #[derive(Debug, Default)]
 pub(super) struct InstanceScan {
-    pub found: BTreeMap<InstanceKey, Bytes>,
+    pub found: BTreeMap<InstanceId, Bytes>,
     /// The first instance for which it had no room. It is exact below that one.
-    pub ceiling: Option<InstanceKey>,
+    pub ceiling: Option<InstanceId>,
     bytes: usize,
 }
 
@@ -66,7 +66,7 @@ impl InstanceScan {
     }
 
     fn add(&mut self, record: &LogRecord, filter: InstanceFilter) {
-        let Some(key) = record.key.as_deref().and_then(InstanceKey::decode) else { return };
+        let Some(key) = record.key.as_deref().and_then(InstanceId::decode) else { return };
         if filter.only.is_some_and(|only| only != key)
             || Some(key) < filter.from
             || self.ceiling.is_some_and(|ceiling| key >= ceiling)
@@ -87,7 +87,7 @@ impl InstanceScan {
     }
 
     /// Keeps the first instances. Returns the one with which the next scan begins.
-    pub fn truncate(&mut self, count: usize) -> Option<InstanceKey> {
+    pub fn truncate(&mut self, count: usize) -> Option<InstanceId> {
         let next = self.found.keys().nth(count).copied();
         self.found.retain(|key, _| next.is_none_or(|next| *key < next));
         next.or(self.ceiling)
@@ -101,8 +101,8 @@ fn is_at(value: &[u8], slot: usize) -> bool {
 }
 
 /// Reads the id of an instance as a user types it.
-pub(super) fn parse_id(documents: &PipelineDocuments, id: &str) -> PipelineResult<InstanceKey> {
-    InstanceKey::parse(id, Some(documents.progress.source.topic)).ok_or_else(|| {
+pub(super) fn parse_id(documents: &PipelineDocuments, id: &str) -> PipelineResult<InstanceId> {
+    InstanceId::parse(id, Some(documents.progress.source.topic)).ok_or_else(|| {
         PipelineError::invalid(format!(
             "\"{:.80}\" is no instance: use an id from `ottla pipeline instances`, or PARTITION-OFFSET",
             printable(id)
@@ -158,7 +158,7 @@ impl Pipelines {
                 (found, next.map(|offset| offset.to_string()))
             } else {
                 let from = from
-                    .map(|id| InstanceKey::parse(id, None).ok_or_else(invalid_cursor))
+                    .map(|id| InstanceId::parse(id, None).ok_or_else(invalid_cursor))
                     .transpose()?;
                 let filter = InstanceFilter { only: None, from, slot };
                 let mut scan =
@@ -231,7 +231,7 @@ async fn completed_page(
     access: PipelineAccess<'_>,
     before: Option<i64>,
     count: usize,
-) -> PipelineResult<(Vec<(InstanceKey, Bytes)>, Option<i64>)> {
+) -> PipelineResult<(Vec<(InstanceId, Bytes)>, Option<i64>)> {
     let (topic, offsets) = history(access).await?;
     let mut end = before.map_or(offsets.end, |before| before.min(offsets.end));
     let mut reader = LogReader::new(access);
@@ -245,7 +245,7 @@ async fn completed_page(
             if found.len() == count {
                 return Ok((found, Some(record.offset + 1)));
             }
-            found.extend(record.key.as_deref().and_then(InstanceKey::decode).zip(record.value));
+            found.extend(record.key.as_deref().and_then(InstanceId::decode).zip(record.value));
         }
         end = start;
     }
@@ -255,7 +255,7 @@ async fn completed_page(
 /// Searches the history from its end.
 async fn find_completed(
     access: PipelineAccess<'_>,
-    key: InstanceKey,
+    key: InstanceId,
 ) -> PipelineResult<Option<Bytes>> {
     let (topic, offsets) = history(access).await?;
     let first = offsets.start.max(offsets.end - HISTORY_SEARCH_OFFSETS_MAX);
@@ -278,7 +278,7 @@ async fn find_completed(
 
 fn described(
     documents: &PipelineDocuments,
-    key: InstanceKey,
+    key: InstanceId,
     value: &[u8],
     state: State,
 ) -> PipelineResult<PipelineInstance> {
@@ -327,8 +327,8 @@ mod tests {
 
     use super::*;
 
-    fn key(offset: i64) -> InstanceKey {
-        InstanceKey { partition: 0, offset, topic: TopicId(1) }
+    fn key(offset: i64) -> InstanceId {
+        InstanceId { partition: 0, offset, topic: TopicId(1) }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::layout::{EngineLayout, InputTopic};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{PipelineJudge, ResultPlace};
 use crate::limits::READ_PAUSE;
-use crate::log::{LogFetchError, LogPosition, LogReader, PipelineAccess};
+use crate::log::{InputPosition, LogFetchError, LogReader, PipelineAccess};
 use crate::messages::LogRecord;
 use crate::reports::PipelineNotice;
 use crate::stored::{PipelineProgress, TopicPositions};
@@ -23,7 +23,7 @@ pub(super) struct InputPartition {
     /// The stage of a result topic; `None` for the source.
     pub slot: Option<usize>,
     /// The position of its next fetch.
-    pub position: LogPosition,
+    pub position: InputPosition,
     pub records: VecDeque<LogRecord>,
     /// Its high watermark at the mark of [`EngineInputs`].
     marked_end: i64,
@@ -120,7 +120,7 @@ impl<'a> EngineInputs<'a> {
         if inputs.is_empty() {
             return Ok(true);
         }
-        let positions: Vec<LogPosition> = inputs.iter().map(|input| input.position).collect();
+        let positions: Vec<InputPosition> = inputs.iter().map(|input| input.position).collect();
         let mut failures = Vec::new();
         let mut has_advanced = false;
         for (input, fetched) in inputs.iter_mut().zip(self.reader.fetch(&positions, wait).await) {
@@ -194,10 +194,10 @@ impl<'a> EngineInputs<'a> {
         &mut self,
         judge: &mut PipelineJudge,
         slot: Option<usize>,
-        position: LogPosition,
+        position: InputPosition,
         error: LogFetchError,
     ) -> PipelineResult<bool> {
-        let LogPosition { partition, offset, .. } = position;
+        let InputPosition { partition, offset, .. } = position;
         let topic =
             slot.map_or(self.layout.source.as_ref().ok(), |slot| self.layout.results.get(&slot));
         let name = &topic.expect("only known topics are fetched").name;
@@ -264,7 +264,7 @@ fn partitions_of(
     }
     let input = |partition| InputPartition {
         slot,
-        position: LogPosition { topic: topic.id, partition, offset: positions.get(partition) },
+        position: InputPosition { topic: topic.id, partition, offset: positions.get(partition) },
         records: VecDeque::new(),
         marked_end: 0,
         high_watermark: 0,

@@ -24,7 +24,7 @@ use crate::limits::{
     BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, PROCESS_INSTANCE_BYTES_MAX,
     REJECTED_RESULTS_MAX, ROUND_DECISIONS_MAX, ROUND_READS_MAX,
 };
-use crate::log::{LogReader, PipelineAccess, PipelineWriter, WriteFailure};
+use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
 use crate::stored::{
     self, PAYLOAD_PARTITION, PROGRESS_KEY, PipelineDocuments, PipelineProgress, RUNNING_PARTITION,
     version_key,
@@ -129,7 +129,7 @@ impl<'a> EngineSession<'a> {
             }
             self.set_time();
             self.decide(is_memory_short).await?;
-            if let Err(WriteFailure { error, rejected }) = Box::pin(self.commit()).await {
+            if let Err(RoundFailure { error, rejected }) = Box::pin(self.commit()).await {
                 self.writer.abort().await;
                 if rejected.is_empty() {
                     return Err(error);
@@ -240,7 +240,7 @@ impl<'a> EngineSession<'a> {
         Ok(())
     }
 
-    async fn commit(&mut self) -> Result<(), WriteFailure> {
+    async fn commit(&mut self) -> Result<(), RoundFailure> {
         let floor = self.judge.documents.progress.floor;
         let writes = self.judge.end_round();
         let documents = &mut self.judge.documents;

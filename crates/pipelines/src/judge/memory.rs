@@ -9,7 +9,7 @@ use crate::limits::{
     INSTANCE_OVERHEAD_BYTES, PAYLOAD_CACHE_BYTES, RECOVERY_OFFSETS_MIN,
     RECOVERY_OFFSETS_PER_INSTANCE,
 };
-use crate::stored::{self, InstanceKey, InstanceRecord, RUNNING_PARTITION};
+use crate::stored::{self, InstanceId, InstanceRecord, RUNNING_PARTITION};
 
 /// The memory of a cached payload besides its bytes.
 const PAYLOAD_OVERHEAD_BYTES: usize = 128;
@@ -17,11 +17,11 @@ const PAYLOAD_OVERHEAD_BYTES: usize = 128;
 /// The running and the queued instances. Between rounds they are encoded, which needs a fifth of the memory.
 #[derive(Default)]
 pub(super) struct RunningInstances {
-    written: BTreeMap<InstanceKey, WrittenInstance>,
+    written: BTreeMap<InstanceId, WrittenInstance>,
     /// The same, by the offsets of their last records.
-    by_offset: BTreeMap<i64, InstanceKey>,
+    by_offset: BTreeMap<i64, InstanceId>,
     /// The changes of this round. `None`: it has ended.
-    changed: BTreeMap<InstanceKey, Option<InstanceRecord>>,
+    changed: BTreeMap<InstanceId, Option<InstanceRecord>>,
     written_bytes: usize,
     changed_bytes: usize,
 }
@@ -45,11 +45,11 @@ impl RunningInstances {
         self.written.is_empty() && self.changed.is_empty()
     }
 
-    pub fn contains(&self, key: InstanceKey) -> bool {
+    pub fn contains(&self, key: InstanceId) -> bool {
         self.changed.get(&key).map_or_else(|| self.written.contains_key(&key), Option::is_some)
     }
 
-    pub fn get(&self, key: InstanceKey) -> Option<InstanceRecord> {
+    pub fn get(&self, key: InstanceId) -> Option<InstanceRecord> {
         if let Some(changed) = self.changed.get(&key) {
             return changed.clone();
         }
@@ -57,7 +57,7 @@ impl RunningInstances {
         Some(stored::decode(value, "instance").expect("the recovery has checked each record"))
     }
 
-    pub fn put(&mut self, key: InstanceKey, record: InstanceRecord) {
+    pub fn put(&mut self, key: InstanceId, record: InstanceRecord) {
         let errors = record.stages.iter().flat_map(|stage| &stage.error);
         let details = record.events.iter().flat_map(|event| &event.detail);
         let texts: usize = errors.chain(details).map(String::len).sum();
@@ -67,17 +67,17 @@ impl RunningInstances {
         }
     }
 
-    pub fn remove(&mut self, key: InstanceKey) {
+    pub fn remove(&mut self, key: InstanceId) {
         self.changed.insert(key, None);
     }
 
     /// The last records, the oldest first.
-    pub fn in_order(&self) -> impl Iterator<Item = (InstanceKey, &Bytes)> {
+    pub fn in_order(&self) -> impl Iterator<Item = (InstanceId, &Bytes)> {
         self.by_offset.values().map(|key| (*key, &self.written[key].value))
     }
 
     /// Notes a record of the running partition. `None` is a tombstone.
-    pub fn note_written(&mut self, key: InstanceKey, offset: i64, value: Option<Bytes>) {
+    pub fn note_written(&mut self, key: InstanceId, offset: i64, value: Option<Bytes>) {
         let replaced = match value {
             Some(value) => {
                 self.written_bytes += value.len();
@@ -114,7 +114,7 @@ impl RunningInstances {
         }
     }
 
-    fn write(&mut self, key: InstanceKey, value: Option<Bytes>, writes: &mut RoundWrites) {
+    fn write(&mut self, key: InstanceId, value: Option<Bytes>, writes: &mut RoundWrites) {
         let offset = writes.push_state(RUNNING_PARTITION, key.encode(), value.clone());
         self.note_written(key, offset, value);
     }
@@ -164,7 +164,7 @@ fn weight(payload: Option<&Bytes>) -> usize {
 /// One stage of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TaskRef {
-    pub instance: InstanceKey,
+    pub instance: InstanceId,
     pub slot: usize,
 }
 

@@ -47,7 +47,7 @@ use crate::limits::{ROUND_BYTES, RUNNING_GUARANTEED};
 use crate::messages::{LogRecord, is_of_type, source_json};
 use crate::reports::{InstanceEventKind, StageHealth};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceKey, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
     PipelineDocuments, PipelineVersion, StagePhase, StageRun, payload_key, shortened,
 };
 
@@ -89,7 +89,7 @@ pub(crate) struct PipelineJudge {
     /// The tasks to write.
     ready: VecDeque<ReadyTask>,
     /// The retried instances that wait for room.
-    queued: VecDeque<InstanceKey>,
+    queued: VecDeque<InstanceId>,
     writes: RoundWrites,
     /// The last nonce. The first one is random.
     nonce: u64,
@@ -104,7 +104,7 @@ struct ReadyTask {
 
 /// An instance during one decision.
 struct OpenInstance {
-    key: InstanceKey,
+    key: InstanceId,
     record: InstanceRecord,
     version: Arc<PipelineVersion>,
 }
@@ -136,7 +136,7 @@ impl PipelineJudge {
     pub fn start(&mut self, partition: i32, source: &LogRecord) {
         let version = Arc::clone(self.documents.present());
         let progress = &mut self.documents.progress;
-        let key = InstanceKey { partition, offset: source.offset, topic: progress.source.topic };
+        let key = InstanceId { partition, offset: source.offset, topic: progress.source.topic };
         // An alias can return to an earlier topic, whose instance may still run.
         if !is_of_type(source, &version.definition.event_types) || self.instances.contains(key) {
             progress.counts.filtered += 1;
@@ -225,7 +225,7 @@ impl PipelineJudge {
         self.payloads.trim(self.instances.is_empty());
     }
 
-    fn open(&self, key: InstanceKey) -> Option<OpenInstance> {
+    fn open(&self, key: InstanceId) -> Option<OpenInstance> {
         let record = self.instances.get(key)?;
         let version = Arc::clone(&self.documents.versions[&record.version]);
         Some(OpenInstance { key, record, version })
@@ -240,7 +240,7 @@ impl PipelineJudge {
 
     fn keep_payload(
         &mut self,
-        instance: InstanceKey,
+        instance: InstanceId,
         slot: Option<usize>,
         payload: bytes::Bytes,
     ) -> i64 {
@@ -251,7 +251,7 @@ impl PipelineJudge {
     }
 
     /// Removes the task or the back-off of a stage whose phase is about to change.
-    fn withdraw(&mut self, instance: InstanceKey, stage: &StageRun) {
+    fn withdraw(&mut self, instance: InstanceId, stage: &StageRun) {
         let counts = &mut self.documents.progress.stages[stage.slot];
         match stage.phase {
             StagePhase::Issued(place) => {

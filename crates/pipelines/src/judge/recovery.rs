@@ -13,7 +13,7 @@ use super::{
 };
 use crate::error::{PipelineError, PipelineResult};
 use crate::messages::LogRecord;
-use crate::stored::{self, InstanceKey, InstanceRecord, PipelineDocuments, StagePhase};
+use crate::stored::{self, InstanceId, InstanceRecord, PipelineDocuments, StagePhase};
 
 /// The last record of each instance so far.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(crate) struct RecoveredInstances(RunningInstances);
 
 impl RecoveredInstances {
     pub fn add(&mut self, record: &LogRecord) {
-        if let Some(key) = record.key.as_deref().and_then(InstanceKey::decode) {
+        if let Some(key) = record.key.as_deref().and_then(InstanceId::decode) {
             // A slice would keep its whole batch in memory.
             self.0.note_written(
                 key,
@@ -81,7 +81,7 @@ impl PipelineJudge {
 
     fn recover_instance(
         &mut self,
-        instance: InstanceKey,
+        instance: InstanceId,
         record: &InstanceRecord,
     ) -> PipelineResult<()> {
         let version =

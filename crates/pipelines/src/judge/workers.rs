@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use super::memory::{TaskRef, TaskTimers};
 use crate::reports::StageHealth;
-use crate::stored::{InstanceKey, StageProgress, TaskPlace};
+use crate::stored::{InstanceId, StageProgress, TaskPlace};
 
 /// The party that can have the tasks of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) struct LaneSighting {
 
 #[derive(Clone, Copy, Debug)]
 struct LaneTask {
-    instance: InstanceKey,
+    instance: InstanceId,
     timeout_ms: i64,
 }
 
@@ -88,7 +88,7 @@ impl StageTasks {
     }
 
     /// Adds a waiting task. Returns false if its record is in an earlier topic of the same name.
-    pub fn add(&mut self, place: TaskPlace, instance: InstanceKey, timeout_ms: u64) -> bool {
+    pub fn add(&mut self, place: TaskPlace, instance: InstanceId, timeout_ms: u64) -> bool {
         let task = LaneTask { instance, timeout_ms: timeout_ms.cast_signed() };
         self.lane(place).map(|lane| lane.waiting.insert(place.offset, task)).is_some()
     }
@@ -137,7 +137,7 @@ impl StageTasks {
         sighting: &StageSighting,
         timers: &mut TaskTimers,
         now: i64,
-    ) -> Vec<(i64, InstanceKey)> {
+    ) -> Vec<(i64, InstanceId)> {
         let mut lost = Vec::new();
         for (lane, seen) in self.lanes.iter_mut().zip(&sighting.lanes) {
             let is_same_holder = match (&lane.holder, &seen.holder) {

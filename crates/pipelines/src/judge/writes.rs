@@ -9,7 +9,7 @@ use ottla_service::records::NewRecord;
 use super::ResultPlace;
 use crate::limits::{RECORD_BYTES_MAX, RECORD_OVERHEAD_BYTES};
 use crate::stored::{
-    self, InstanceKey, InstanceRecord, PAYLOAD_PARTITION, PipelineVersion, payload_key,
+    self, InstanceId, InstanceRecord, PAYLOAD_PARTITION, PipelineVersion, payload_key,
 };
 
 /// The positions of the state topic and of the history topic among the targets.
@@ -123,14 +123,14 @@ impl RoundWrites {
         self.push(TargetPartition::of_state(partition), record)
     }
 
-    pub fn push_history(&mut self, key: InstanceKey, record: &InstanceRecord) {
+    pub fn push_history(&mut self, key: InstanceId, record: &InstanceRecord) {
         let value = Some(stored::encode(record));
         let record = NewRecord { key: Some(key.encode()), value, ..NewRecord::default() };
         self.push(TargetPartition { target: HISTORY_TARGET, partition: 0 }, record);
     }
 
     /// Adds a tombstone for each payload that an instance can have.
-    pub fn remove_payloads(&mut self, instance: InstanceKey, version: &PipelineVersion) {
+    pub fn remove_payloads(&mut self, instance: InstanceId, version: &PipelineVersion) {
         self.push_state(PAYLOAD_PARTITION, payload_key(instance, None), None);
         for (edges, slot) in version.graph.stages.iter().zip(&version.slots) {
             if !edges.needed_outputs.is_empty() {

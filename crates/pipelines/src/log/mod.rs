@@ -14,8 +14,8 @@ use ottla_control_api::topic_configs::SchemaValidation;
 use ottla_service::owned::OwnedDocuments;
 use ottla_service::{Caller, ClientTopic, Service, ServiceErrorKind, TopicKey};
 
-pub(crate) use self::reader::{LogFetchError, LogPosition, LogReader};
-pub(crate) use self::writer::{PipelineWriter, WriteFailure};
+pub(crate) use self::reader::{InputPosition, LogFetchError, LogReader};
+pub(crate) use self::writer::{PipelineWriter, RoundFailure};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::TargetTopic;
 use crate::names::PipelineNames;

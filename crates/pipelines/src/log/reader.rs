@@ -25,7 +25,7 @@ use crate::messages::LogRecord;
 
 /// The next offset to read in a partition.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LogPosition {
+pub(crate) struct InputPosition {
     /// As the reader sees it.
     pub topic: TopicId,
     pub partition: i32,
@@ -74,7 +74,7 @@ impl<'a> LogReader<'a> {
     /// Reads partitions, which share the bytes in this order. It waits until one has records.
     pub async fn fetch(
         &mut self,
-        positions: &[LogPosition],
+        positions: &[InputPosition],
         max_wait: Duration,
     ) -> Vec<Result<LogFetch, LogFetchError>> {
         let PipelineAccess { service, caller, .. } = self.access;
@@ -119,7 +119,7 @@ impl<'a> LogReader<'a> {
         partition: i32,
         offset: i64,
     ) -> PipelineResult<LogFetch> {
-        let position = LogPosition { topic: topic.client_id(), partition, offset };
+        let position = InputPosition { topic: topic.client_id(), partition, offset };
         let action =
             || format!("read the topic {}, partition {partition}, at offset {offset}", topic.name);
         let deadline = Instant::now() + REQUEST_TIMEOUT;
@@ -162,15 +162,15 @@ impl<'a> LogReader<'a> {
     }
 }
 
-fn wanted_partition(position: &LogPosition) -> (TopicKey<'static>, WantedPartition) {
-    let LogPosition { topic, partition, offset } = *position;
+fn wanted_partition(position: &InputPosition) -> (TopicKey<'static>, WantedPartition) {
+    let InputPosition { topic, partition, offset } = *position;
     (
         TopicKey::Id(topic),
         WantedPartition { index: partition, offset, max_bytes: PARTITION_FETCH_BYTES },
     )
 }
 
-fn encoded(position: &LogPosition, outcome: FetchOutcome) -> Result<EncodedFetch, LogFetchError> {
+fn encoded(position: &InputPosition, outcome: FetchOutcome) -> Result<EncodedFetch, LogFetchError> {
     match outcome {
         FetchOutcome::Read { bounds, mut records } => {
             let bytes = std::mem::take(&mut records.pieces).concat();

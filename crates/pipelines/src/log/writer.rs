@@ -37,13 +37,13 @@ pub(crate) struct PipelineWriter<'a> {
 }
 
 /// The records of a transaction are not all stored.
-pub(crate) struct WriteFailure {
+pub(crate) struct RoundFailure {
     pub error: PipelineError,
     /// The results with an output that its topic has rejected, each with the reason.
     pub rejected: Vec<(ResultPlace, String)>,
 }
 
-impl From<PipelineError> for WriteFailure {
+impl From<PipelineError> for RoundFailure {
     fn from(error: PipelineError) -> Self {
         Self { error, rejected: Vec::new() }
     }
@@ -127,7 +127,7 @@ impl<'a> PipelineWriter<'a> {
         &self,
         topics: &[TargetTopic],
         writes: &RoundWrites,
-    ) -> Result<BTreeMap<TargetPartition, i64>, WriteFailure> {
+    ) -> Result<BTreeMap<TargetPartition, i64>, RoundFailure> {
         let mut ends = BTreeMap::new();
         // A rejected output changes the verdict on its result. So no task may be readable before those are stored.
         for are_validated in [true, false] {
@@ -264,7 +264,7 @@ fn failure(
     batch: &RoundBatch,
     writes: &RoundWrites,
     rejection: BatchRejection,
-) -> WriteFailure {
+) -> RoundFailure {
     let origins = writes
         .origins
         .get(&batch.place)
@@ -276,7 +276,7 @@ fn failure(
             stored::shortened(&format!("the topic {} rejects an output: {reason}", topic.name)),
         ))
     });
-    WriteFailure {
+    RoundFailure {
         rejected: rejected.collect(),
         error: PipelineError::during(&format!("write the topic {}", topic.name), rejection.error),
     }

@@ -12,7 +12,7 @@ use ottla_service::records::RecordHeader;
 
 pub(crate) use self::result::{ReportedOutput, WorkerReport, WorkerResult};
 pub(crate) use self::task::{TaskInput, TaskMessage, is_of_type, source_json};
-use crate::stored::InstanceKey;
+use crate::stored::InstanceId;
 
 /// A committed record of the source, of a result topic or of the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) struct TaskToken<'a> {
     pub stage: &'a str,
     pub attempt: u32,
     pub nonce: u64,
-    pub instance: InstanceKey,
+    pub instance: InstanceId,
 }
 
 impl<'a> TaskToken<'a> {
@@ -40,7 +40,7 @@ impl<'a> TaskToken<'a> {
             stage: parts.next()?,
             attempt: parts.next()?.parse().ok()?,
             nonce: u64::from_str_radix(parts.next()?, 16).ok()?,
-            instance: InstanceKey::parse(parts.next()?, None)?,
+            instance: InstanceId::parse(parts.next()?, None)?,
         })
     }
 }

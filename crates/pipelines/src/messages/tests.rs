@@ -63,7 +63,7 @@ fn a_task_is_one_line_with_its_inputs_by_stage() {
         input("b", "x", true, "3"),
         input("b", "y", false, "4"),
     ];
-    let instance = InstanceKey { partition: 1, offset: 2, topic: TopicId(u128::MAX) };
+    let instance = InstanceId { partition: 1, offset: 2, topic: TopicId(u128::MAX) };
     let token = TaskToken { stage: "d", attempt: 2, nonce: 255, instance };
     let message = TaskMessage {
         token,

@@ -16,15 +16,15 @@ use crate::reports::InstanceEventKind;
 
 /// The source record of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct InstanceKey {
+pub(crate) struct InstanceId {
     pub partition: i32,
     pub offset: i64,
     pub topic: TopicId,
 }
 
-wire_struct!(InstanceKey { partition, offset, topic });
+wire_struct!(InstanceId { partition, offset, topic });
 
-impl InstanceKey {
+impl InstanceId {
     /// Reads `PARTITION-OFFSET-TOPICID`. With a `present` topic, its id may be missing.
     pub fn parse(text: &str, present: Option<TopicId>) -> Option<Self> {
         let mut parts = text.splitn(3, '-');
@@ -52,7 +52,7 @@ impl InstanceKey {
     }
 }
 
-impl fmt::Display for InstanceKey {
+impl fmt::Display for InstanceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = self.topic.0.to_be_bytes();
         let topic = base64::display::Base64Display::new(&bytes, &URL_SAFE_NO_PAD);

@@ -20,7 +20,7 @@ pub(crate) use self::documents::{
     PROGRESS_KEY, PipelineDocuments, PipelineProgress, PipelineVersion, StageProgress,
     TopicPositions, WRITER_KEY, WriterMark, version_key,
 };
-pub(crate) use self::instance::{InstanceKey, InstanceRecord, StagePhase, StageRun, TaskPlace};
+pub(crate) use self::instance::{InstanceId, InstanceRecord, StagePhase, StageRun, TaskPlace};
 pub(crate) use self::payload::{KeptOutput, KeptSource, payload_key};
 use crate::error::{PipelineError, PipelineResult};
 

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use ottla_format::wire_value::{WireValue as _, wire_struct};
 
-use super::InstanceKey;
+use super::InstanceId;
 
 /// A source record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) struct KeptOutput {
 wire_struct!(KeptOutput { index, is_json, value });
 
 /// The key of an instance's source record, or of the outputs of the stage in a slot.
-pub(crate) fn payload_key(instance: InstanceKey, slot: Option<usize>) -> Bytes {
+pub(crate) fn payload_key(instance: InstanceId, slot: Option<usize>) -> Bytes {
     let mut bytes = Vec::with_capacity(24);
     instance.put(&mut bytes);
     slot.put(&mut bytes);

@@ -10,7 +10,7 @@ use crate::definition::tests::diamond;
 use crate::limits::{EVENT_DETAILS_MAX, EVENTS_MAX};
 use crate::reports::{InstanceEventKind, PipelineNotice};
 
-const KEY: InstanceKey = InstanceKey { partition: 1, offset: 300, topic: TopicId(7) };
+const KEY: InstanceId = InstanceId { partition: 1, offset: 300, topic: TopicId(7) };
 
 fn progress() -> PipelineProgress {
     let mut progress = PipelineProgress::new(
@@ -98,10 +98,10 @@ fn the_documents_have_their_golden_bytes() {
 
 #[test]
 fn an_id_may_leave_out_the_present_topic() {
-    assert_eq!(InstanceKey::parse(&KEY.to_string(), Some(TopicId(8))), Some(KEY));
-    assert_eq!(InstanceKey::parse("1-300", Some(KEY.topic)), Some(KEY));
+    assert_eq!(InstanceId::parse(&KEY.to_string(), Some(TopicId(8))), Some(KEY));
+    assert_eq!(InstanceId::parse("1-300", Some(KEY.topic)), Some(KEY));
     for invalid in ["1-300", "", "1", "1--300", "1-300-AA"] {
-        assert_eq!(InstanceKey::parse(invalid, None), None, "{invalid}");
+        assert_eq!(InstanceId::parse(invalid, None), None, "{invalid}");
     }
 }
 
