@@ -74,7 +74,7 @@ async fn the_engine_has_the_present_rights_of_its_owner() -> Result<()> {
     ada.succeed(&task, 1).await?;
     ada.tasks("b", 1).await?;
     ada.tasks("a", 1).await?;
-    server.ask_as_client("user revoke ada").await?;
+    server.ask("user revoke ada").await?;
     admin.until("/error", "its owner User:ada is revoked").await?;
     ensure!(admin.apply(&chain()).await? == "repaired");
     admin.tasks("a", 2).await?;
