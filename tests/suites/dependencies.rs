@@ -1,0 +1,324 @@
+//! Which crate may know which, who owns the heavy dependencies, and which licences they may have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ottla_tests::root;
+use serde_json::Value;
+
+/// Allowed dependencies of each crate of the product. Dependencies point one way; the broker
+/// reaches the control plane only through `control-api`, and storage and control plane do not know
+/// each other.
+///
+/// Names lack `ottla-`. `test-kit` is a development dependency of the product's crates: see
+/// `the_binary_needs_nothing_that_only_tests_need`.
+const MAY_USE: &[(&str, &str)] = &[
+    ("model", ""),
+    ("schemas", ""),
+    ("env", "model"),
+    ("telemetry", "model"),
+    ("config", "model"),
+    ("format", "model"),
+    ("iceberg", "model env schemas"),
+    ("wire", "model env telemetry test-kit"),
+    ("object-io", "model env telemetry"),
+    ("tls", "model env telemetry"),
+    ("sasl", "model env telemetry"),
+    ("client-files", "model tls"),
+    ("rpc", "model env telemetry tls test-kit"),
+    ("control-api", "model env telemetry format rpc test-kit"),
+    ("authorizer", "model env telemetry format control-api test-kit"),
+    // Its tests use the last two.
+    ("state", "model format control-api env rpc"),
+    ("jobs", "model env telemetry format control-api test-kit"),
+    ("archive", "model env format object-io control-api state test-kit"),
+    ("storage", "model env telemetry format wire object-io rpc control-api jobs test-kit"),
+    (
+        "control-plane",
+        "model env telemetry format object-io rpc control-api state archive test-kit",
+    ),
+    ("groups", "model env telemetry format control-api authorizer storage test-kit"),
+    (
+        "service",
+        "model env telemetry format wire object-io tls sasl rpc control-api authorizer storage \
+         groups test-kit",
+    ),
+    (
+        "broker",
+        "model env telemetry format wire control-api storage tls sasl authorizer rpc groups \
+         service test-kit object-io",
+    ),
+    ("format-1", "model env format object-io control-api control-plane"),
+    ("monitor", "model env telemetry format rpc control-api control-plane"),
+    (
+        "client",
+        "model env telemetry config wire object-io tls sasl client-files rpc control-api \
+         authorizer monitor schemas",
+    ),
+    ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
+    ("appends", "model env format wire service"),
+    ("pipelines", "model env format wire control-api groups jobs service"),
+    (
+        "registry",
+        "model env telemetry format wire control-api authorizer schemas service http-server",
+    ),
+    (
+        "rest",
+        "model env rpc control-api authorizer groups wire schemas service http-server registry \
+         appends",
+    ),
+    (
+        "links",
+        "model env format wire control-api authorizer jobs storage service schemas registry client",
+    ),
+    (
+        "tables",
+        "model env telemetry config format wire object-io control-api jobs storage service schemas \
+         iceberg registry http-server",
+    ),
+    ("policies", "model control-api jobs service"),
+    ("events", "model env telemetry wire service monitor"),
+    (
+        "http",
+        "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
+         groups schemas service http-server registry client links appends pipelines",
+    ),
+    (
+        "node",
+        "model env telemetry config format object-io rpc control-api control-plane format-1 \
+         storage broker http tls sasl authorizer monitor groups service jobs test-kit client \
+         http-server registry rest links tables events policies pipelines",
+    ),
+    (
+        "operations",
+        "model env telemetry config format wire object-io rpc control-api control-plane storage \
+         node monitor archive service client sasl authorizer test-kit tls schemas links pipelines",
+    ),
+    (
+        "library",
+        "model env config format wire object-io archive storage service broker client node appends",
+    ),
+    ("steps", "model env format library"),
+    ("outbox", "model env tls library"),
+    ("c", "library steps"),
+    ("test-kit", "model env format control-api state jobs telemetry"),
+    ("simulated-system", ""),
+    ("fuzz", "model env format format-1 wire tls sasl client-files control-api schemas"),
+    (
+        "sim",
+        "model env telemetry config format wire object-io sasl control-api storage \
+         control-plane broker node operations simulated-system test-kit archive groups \
+         service schemas registry links appends pipelines",
+    ),
+];
+
+/// Dependencies with few owners, and these.
+const OWNERS: &[(&str, &[&str])] = &[
+    ("openraft", &["ottla-control-plane"]),
+    ("sled", &["ottla-control-plane", "ottla-format-1"]),
+    ("object_store", &["ottla-object-io"]),
+    ("aws-sdk-s3", &["ottla-object-io"]),
+    (
+        "kafka-protocol",
+        // Clients; `service` encodes the offsets topic with it; `node` has it for its tests.
+        &[
+            "ottla",
+            "ottla-client",
+            "ottla-library",
+            "ottla-links",
+            "ottla-node",
+            "ottla-service",
+            "ottla-operations",
+            "ottla-wire",
+            "ottla-benches",
+            "ottla-broker",
+            "ottla-fuzz",
+            "ottla-sim",
+            "ottla-test-kit",
+            "ottla-tests",
+        ],
+    ),
+    ("rustls", &["ottla-tls"]),
+    ("rustls-webpki", &["ottla-tls"]),
+    ("jsonwebtoken", &["ottla-sasl"]),
+    ("prometheus", &["ottla-telemetry"]),
+    ("prost", &["ottla-rpc", "ottla-monitor", "ottla-schemas"]),
+    ("prost-reflect", &["ottla-schemas"]),
+    ("parquet", &["ottla-iceberg"]),
+    ("opentelemetry-proto", &["ottla-monitor"]),
+    ("postgres-protocol", &["ottla-outbox"]),
+    ("tonic", &["ottla-rpc"]),
+    ("tracing-subscriber", &["ottla-telemetry", "ottla-tests"]),
+    ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
+    ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
+    ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
+    ("axum", &["ottla-http", "ottla-http-server", "ottla-registry", "ottla-rest"]),
+    ("rand", &["ottla-env"]),
+    ("rdkafka", &["ottla-tests", "ottla-benches"]),
+    // The client and `wire` for the errors of `kafka-protocol`.
+    (
+        "anyhow",
+        &[
+            "ottla",
+            "ottla-client",
+            "ottla-wire",
+            "ottla-fuzz",
+            "ottla-sim",
+            "ottla-tests",
+            "ottla-benches",
+        ],
+    ),
+];
+
+/// Licences that may be linked into an Apache-2.0 program without a word to its users.
+const LICENCES: &[&str] = &[
+    "Apache-2.0",
+    "Apache-2.0 WITH LLVM-exception",
+    "MIT",
+    "MIT-0",
+    "BSD-3-Clause",
+    "BSL-1.0",
+    "CC0-1.0",
+    "ISC",
+    "Unicode-3.0",
+    "Unlicense",
+    "Zlib",
+];
+
+/// Copyleft by file: its source goes unchanged, and its place of origin is in the lock file.
+const LICENCE_EXCEPTIONS: &[(&str, &str)] =
+    &[("imbl", "MPL-2.0"), ("imbl-sized-chunks", "MPL-2.0")];
+
+fn metadata(more: &[&str]) -> Result<Value> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--format-version", "1", "--locked", "--filter-platform"])
+        .arg("x86_64-unknown-linux-gnu")
+        .args(more)
+        .current_dir(root())
+        .output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+fn text<'a>(value: &'a Value, field: &str) -> &'a str {
+    value[field].as_str().unwrap_or_default()
+}
+
+fn list<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
+    value[field].as_array().into_iter().flatten()
+}
+
+/// Crate name → names of what its manifest lists, development dependencies included or not.
+fn manifests(development: bool) -> Result<BTreeMap<String, BTreeSet<String>>> {
+    let metadata = metadata(&["--no-deps"])?;
+    Ok(list(&metadata, "packages")
+        .map(|package| {
+            let used = list(package, "dependencies")
+                .filter(|dependency| development || dependency["kind"].as_str() != Some("dev"))
+                .map(|dependency| text(dependency, "name").to_owned())
+                .collect();
+            (text(package, "name").to_owned(), used)
+        })
+        .collect())
+}
+
+#[test]
+fn dependencies_between_crates_point_one_way() -> Result<()> {
+    let manifests = manifests(true)?;
+    for (name, may) in MAY_USE {
+        let name = format!("ottla-{name}");
+        let used = manifests.get(&name).with_context(|| format!("no crate {name}"))?;
+        for dependency in used.iter().filter(|used| used.starts_with("ottla")) {
+            ensure!(
+                may.split(' ').any(|may| dependency.strip_prefix("ottla-") == Some(may)),
+                "{name} must not know {dependency} (style: Layout)"
+            );
+        }
+    }
+    let top = ["ottla", "ottla-tests", "ottla-benches"];
+    for name in manifests.keys() {
+        ensure!(
+            top.contains(&name.as_str())
+                || MAY_USE.iter().any(|(known, _)| name.strip_prefix("ottla-") == Some(known)),
+            "{name} is new: say here what it may use"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn heavy_dependencies_have_their_owners() -> Result<()> {
+    for (name, used) in manifests(true)? {
+        for (dependency, owners) in OWNERS {
+            ensure!(
+                !used.contains(*dependency) || owners.contains(&name.as_str()),
+                "{name} uses {dependency}, which belongs to {owners:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
+    for (name, used) in manifests(false)? {
+        if ["ottla-tests", "ottla-benches", "ottla-sim"].contains(&name.as_str()) {
+            continue;
+        }
+        let only_tests = [
+            "rdkafka",
+            "proptest",
+            "tempfile",
+            "ottla-tests",
+            "ottla-sim",
+            "ottla-fuzz",
+            "ottla-simulated-system",
+            "ottla-test-kit",
+        ];
+        for dependency in only_tests {
+            ensure!(!used.contains(dependency), "{name} uses {dependency} outside its tests");
+        }
+    }
+    Ok(())
+}
+
+/// The product drives the writer's steps by its task; they are open to the simulation alone.
+#[test]
+fn only_the_simulation_asks_for_step_functions() -> Result<()> {
+    let metadata = metadata(&["--no-deps"])?;
+    for package in list(&metadata, "packages") {
+        let name = text(package, "name");
+        for dependency in list(package, "dependencies") {
+            let opened = list(dependency, "features").any(|feature| feature == "step-functions");
+            ensure!(!opened || name == "ottla-sim", "{name} asks for step-functions");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn licences_allow_what_we_do() -> Result<()> {
+    let metadata = metadata(&[])?;
+    let mut refused = Vec::new();
+    for package in list(&metadata, "packages") {
+        let (name, licence) = (text(package, "name"), text(package, "license"));
+        let excepted = LICENCE_EXCEPTIONS
+            .iter()
+            .any(|(known, allowed)| *known == name && licence.starts_with(allowed));
+        if !excepted && !allowed(licence) {
+            refused.push(format!("{name}: {licence:?}"));
+        }
+    }
+    ensure!(refused.is_empty(), "not allowed:\n{}", refused.join("\n"));
+    Ok(())
+}
+
+/// Of alternatives one must be allowed, of a conjunction all. (Nested expressions are read as
+/// conjunctions of alternatives, which is how crates write them.)
+fn allowed(expression: &str) -> bool {
+    expression.split(" AND ").all(|part| {
+        let part = part.trim().trim_start_matches('(').trim_end_matches(')');
+        part.replace('/', " OR ").split(" OR ").any(|one| LICENCES.contains(&one.trim()))
+    })
+}
