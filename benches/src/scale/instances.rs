@@ -4,8 +4,8 @@
 //! bound in two steps, so that their tasks wait for workers. The case fails if the controllers' state grows by a byte for
 //! each of a million instances, or their allocations by eight, which is the size of an offset.
 //!
-//! A controller's allocations also hold its recent log, which is bounded. They are therefore compared between half and all
-//! of the instances.
+//! A controller's allocations also rise in single steps of about 10 MB under load. A cost for each instance shows in both
+//! halves of the instances, so the smaller growth of the two counts.
 
 use std::time::Duration;
 
@@ -62,6 +62,7 @@ pub async fn run() -> Result<()> {
         "controller: allocated (MiB)",
         "controller: resident (MiB)",
         "broker: allocated (MiB)",
+        "broker: of that, cached objects (MiB)",
         "broker: resident (MiB)",
     ]);
     let mut rows = Vec::new();
@@ -83,7 +84,7 @@ pub async fn run() -> Result<()> {
     drop(cluster);
     scratch.done();
     check_growth("in the source", rows[0], rows[1], rows[2])?;
-    check_growth("for workers", rows[0], rows[3], rows[4])
+    check_growth("for workers", rows[2], rows[3], rows[4])
 }
 
 /// Writes the orders from `first` to before `end`. A value has about 100 bytes.
@@ -137,6 +138,7 @@ async fn print_row(
         };
     }
     let broker = &mut cluster.brokers[0];
+    let scrape = broker.scrape().await?;
     table.row(&[
         in_source.to_string(),
         running.to_string(),
@@ -144,7 +146,8 @@ async fn print_row(
         one_digit(most.state_bytes as f64 / 1024.0),
         mib(most.allocated_bytes),
         mib(most.resident_bytes),
-        mib(broker.scrape().await?.sum("ottla_allocator_bytes", &ALLOCATED) as u64),
+        mib(scrape.sum("ottla_allocator_bytes", &ALLOCATED) as u64),
+        mib(scrape.sum("ottla_memory_bytes", &[("owner", "cache")]) as u64),
         mib(broker.process()?.resident_bytes()?),
     ]);
     Ok(most)
@@ -186,10 +189,12 @@ fn check_growth(
         state < STATE_GROWTH_BYTES_MAX,
         "instances that wait {place} add {state} bytes to the state"
     );
-    let allocated = all.allocated_bytes.saturating_sub(half.allocated_bytes);
+    let first_half = half.allocated_bytes.saturating_sub(few.allocated_bytes);
+    let second_half = all.allocated_bytes.saturating_sub(half.allocated_bytes);
+    let allocated = first_half.min(second_half);
     ensure!(
         allocated < ALLOCATED_GROWTH_BYTES_MAX / 2,
-        "half of the instances that wait {place} add {allocated} bytes to a controller's allocations"
+        "each half of the instances that wait {place} adds {allocated} bytes to a controller's allocations"
     );
     Ok(())
 }
