@@ -125,8 +125,9 @@ impl StepLedger {
         Ok(self.is_feeding(step) && !self.has_reader)
     }
 
+    /// A reader that the bound refuses does not count.
     pub fn note_reader(&mut self, step: u64) {
-        self.has_reader |= step == self.steps().end;
+        self.has_reader |= step == self.steps().end && self.check_room().is_ok();
     }
 
     /// Adds the next records of a partition to the open step. It continues at `next`.
