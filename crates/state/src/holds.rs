@@ -6,13 +6,17 @@
 //! | a [`RecordHold`] without an end, such as a table's or a transactional id's | records from its offsets on, also from key compaction | the same |
 //! | a [`RecordHold`] with an end | the same | that time |
 //!
+//! The bound counts from the timestamps of the records. A compacted topic often has old ones, so its bound counts from the
+//! last change of a transactional id too.
+//!
 //! The groups are those of the topic's namespace.
 //! A group that has committed no offset has consumed nothing. A share group has consumed up to its start offset.
 
 use ottla_control_api::names::NameScope;
-use ottla_control_api::topic_configs::{HOLD_GROUPS, TableMode};
+use ottla_control_api::topic_configs::{HOLD_GROUPS, HOLD_MAX, TableMode, number};
 use ottla_format::hold::RecordHold;
-use ottla_model::{GroupId, Offset, PartitionId};
+use ottla_format::owned::{OwnerHead, OwnerKeys};
+use ottla_model::{GroupId, Offset, PartitionId, TimestampMs};
 
 use crate::State;
 use crate::ages::ClockObservations;
@@ -23,6 +27,8 @@ use crate::tables::topics::Topic;
 pub(crate) struct TopicHolds {
     groups: Vec<GroupId>,
     documents: Vec<RecordHold>,
+    /// Those of them whose transactional ids have changed within the topic's bound.
+    active: Vec<RecordHold>,
 }
 
 impl State {
@@ -37,14 +43,30 @@ impl State {
         let of_table = RecordHold::key(info.id, RecordHold::OF_TABLE);
         let range = RecordHold::all_of(info.id);
         let others = self.documents.range(&range, None).filter(|entry| entry.key != of_table);
-        let mut documents: Vec<_> = others.map(|entry| RecordHold::decode(&entry.value)).collect();
+        let mut documents = Vec::new();
+        let mut active = Vec::new();
+        for entry in others {
+            let hold = RecordHold::decode(&entry.value);
+            if let Some(changed) = self.last_change_of_holder(&entry.key) {
+                let oldest = self.oldest_kept(Some(number(&info.configs, HOLD_MAX)), clocks);
+                active.extend((changed > oldest.append_time).then(|| hold.clone()));
+            }
+            documents.push(hold);
+        }
         documents.retain(|hold| hold.until.is_none_or(|until| until > now));
         if TableMode::of(&info.configs).is_some() {
             let stored = self.documents.get(&of_table);
             documents
                 .push(stored.map(|entry| RecordHold::decode(&entry.value)).unwrap_or_default());
         }
-        TopicHolds { groups, documents }
+        TopicHolds { groups, documents, active }
+    }
+
+    /// `None` if the holder in the key of a hold is no transactional id.
+    fn last_change_of_holder(&self, key: &str) -> Option<TimestampMs> {
+        let (_, holder) = RecordHold::parse_key(key)?;
+        let head = self.documents.get(&OwnerKeys::of_holder(holder)?.head())?;
+        Some(OwnerHead::decode(&head.value).ok()?.changed)
     }
 }
 
@@ -57,6 +79,11 @@ impl TopicHolds {
     pub fn firm_start(&self, id: PartitionId) -> Offset {
         let firm = self.documents.iter().filter(|hold| hold.until.is_some());
         firm.map(|hold| hold.start(id.index)).min().unwrap_or(Offset(i64::MAX))
+    }
+
+    /// The first offset that key compaction leaves whatever its age.
+    pub fn firm_uncompacted_start(&self, id: PartitionId) -> Offset {
+        self.active.iter().map(|hold| hold.start(id.index)).fold(self.firm_start(id), Offset::min)
     }
 
     /// The first offset that key compaction leaves within the topic's bound.

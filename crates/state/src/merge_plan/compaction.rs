@@ -127,7 +127,7 @@ impl<'a> CompactionSurvey<'a> {
         let tail = partition.bounds().last_stable.plus(-1);
         let topic = state.topics.get(id.topic)?;
         let holds = state.holds_of(topic, self.clocks);
-        let firm_start = holds.firm_start(id);
+        let firm_start = holds.firm_uncompacted_start(id);
         let hold_max_ms = number(&topic.info().configs, HOLD_MAX);
         let first_held = holds.uncompacted_start(id).and_then(|start| {
             let mut held = partition.extents().from_offset(start);

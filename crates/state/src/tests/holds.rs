@@ -4,6 +4,7 @@ use ottla_control_api::topic_configs::{HOLD_MAX, TABLE_MODE};
 use ottla_control_api::{MergeAssignment, MergeMode};
 use ottla_format::command::*;
 use ottla_format::hold::RecordHold;
+use ottla_format::owned::{OwnedChange, OwnedHold, OwnedVersion};
 use ottla_model::*;
 
 use super::fixture::*;
@@ -134,5 +135,21 @@ fn expired_tombstones_stay_under_a_hold_within_the_bound_of_the_topic() {
         pass(&mut leader, hours);
         let planned = compaction(&mut leader).unwrap().compactions[&partition(5, 0)].expired_until;
         assert_eq!(planned, Offset(expected), "{hold:?} after {hours} hours");
+    }
+}
+
+#[test]
+fn old_records_stay_uncompacted_for_the_bound_after_the_last_change_of_their_holder() {
+    for (hours, expected) in [(3, 10), (5, 40)] {
+        let mut leader = written(&[COMPACTION, FOUR_HOURS]);
+        pass(&mut leader, 100);
+        let hold = OwnedHold { topic: TOPIC, offsets: vec![Offset(10)] };
+        let change = OwnedChange::new("step input", OwnedVersion::NONE).holding(vec![hold]);
+        let id = "engine".into();
+        let change = change.into();
+        let command = ChangeOwned { id, nonce: 1, producer: None, clears: false, change };
+        leader.fixture.apply(CommandBody::ChangeOwned(command));
+        pass(&mut leader, hours);
+        assert_eq!(compacted_until(&mut leader), expected, "after {hours} hours");
     }
 }
