@@ -2,7 +2,7 @@
 
 use ottla_library::SourceRecord;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::mapping::{RowMapper, memory_of};
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, Lsn, RelayPosition};
@@ -94,7 +94,7 @@ impl<'a> SlotDecoder<'a> {
         }
     }
 
-    fn insert(&mut self, values: &ColumnValues, rows: &mut DecodedRows) -> Result<()> {
+    fn insert(&mut self, values: &ColumnValues, rows: &mut DecodedRows) -> OutboxResult<()> {
         let (Some(row), Some(mapper)) = (&mut self.row, &mut self.mapper) else {
             return Err(OutboxError::malformed("order of messages"));
         };

@@ -2,7 +2,7 @@
 
 use ottla_library::ErrorKind;
 
-pub(crate) type Result<T, E = OutboxError> = std::result::Result<T, E>;
+pub(crate) type OutboxResult<T> = Result<T, OutboxError>;
 
 /// The reaction that an error asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@
 
 use ottla_library::Ottla;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::limits::LONG_QUERY_TIMEOUT;
 use crate::mapping::{RowMapper, memory_of};
 use crate::options::{ExistingRows, RelayOptions};
@@ -37,7 +37,7 @@ pub(crate) struct FirstStart<'a, 'b> {
 
 impl FirstStart<'_, '_> {
     /// Runs the remaining steps. Nobody may read the slot.
-    pub async fn complete(mut self, stored: Option<RelayPosition>) -> Result<()> {
+    pub async fn complete(mut self, stored: Option<RelayPosition>) -> OutboxResult<()> {
         let start = match (stored, &self.setup.slot) {
             (None, Some(slot)) if self.options.adopts_slot => {
                 tracing::warn!("adopting the slot: rows before {} are not relayed", slot.confirmed);
@@ -61,7 +61,7 @@ impl FirstStart<'_, '_> {
         RelayPosition { origin: self.origin, ..RelayPosition::default() }
     }
 
-    async fn create_slot(&mut self) -> Result<Lsn> {
+    async fn create_slot(&mut self) -> OutboxResult<Lsn> {
         let name = self.options.slot();
         if self.sink.position()?.is_none() {
             self.sink.advance(&self.before_slot()).await?;
@@ -94,7 +94,7 @@ impl FirstStart<'_, '_> {
         progress: &ExistingProgress,
         done: u64,
         filter: &str,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let table = &self.setup.table.name;
         let is_skipped = self.options.existing_rows == ExistingRows::Skip;
         if is_skipped {
@@ -116,12 +116,17 @@ impl FirstStart<'_, '_> {
         Ok(())
     }
 
-    async fn count(&mut self, filter: &str) -> Result<u64> {
+    async fn count(&mut self, filter: &str) -> OutboxResult<u64> {
         let sql = format!("SELECT count(*) FROM {} WHERE {filter}", self.setup.table.name);
         text_of(&self.replication.long_query(&sql).await?, 0)
     }
 
-    async fn copy(&mut self, stored: &ExistingProgress, done: u64, filter: &str) -> Result<()> {
+    async fn copy(
+        &mut self,
+        stored: &ExistingProgress,
+        done: u64,
+        filter: &str,
+    ) -> OutboxResult<()> {
         let columns = self.setup.table.columns.iter();
         let columns = columns
             .map(|column| SentColumn { name: column.name.clone(), type_oid: column.type_oid });

@@ -2,7 +2,7 @@
 
 use ottla_library::SourcePosition;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::options::{ExistingRows, RelayOptions};
 use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
 use crate::postgres::{DatabaseConnection, escape_identifier, escape_literal, text_of};
@@ -12,7 +12,7 @@ use crate::setup::{DatabaseSetup, START_AGAIN};
 pub(crate) async fn read_origin(
     replication: &mut DatabaseConnection,
     setup: &DatabaseSetup,
-) -> Result<TableOrigin> {
+) -> OutboxResult<TableOrigin> {
     let identified = replication.query("IDENTIFY_SYSTEM").await?;
     let server = TableOrigin {
         system: text_of(&identified, 0)?,
@@ -37,7 +37,7 @@ pub(crate) fn origin_on(server: TableOrigin, setup: &DatabaseSetup) -> TableOrig
 pub(crate) fn read_position(
     stored: Option<&SourcePosition>,
     options: &RelayOptions,
-) -> Result<Option<RelayPosition>> {
+) -> OutboxResult<Option<RelayPosition>> {
     let foreign = || {
         OutboxError::fault(format!(
             "source {} belongs to another program, or to a later release; pass another --name",
@@ -52,7 +52,7 @@ pub(crate) fn check_origin(
     stored: &TableOrigin,
     present: &TableOrigin,
     options: &RelayOptions,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let other = if stored.system != present.system {
         "another PostgreSQL server"
     } else if stored.database != present.database {
@@ -77,7 +77,7 @@ pub(crate) fn check_slot(
     stored: Option<&RelayPosition>,
     setup: &DatabaseSetup,
     options: &RelayOptions,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let name = &options.name;
     let slot_name = options.slot();
     let needed = stored.filter(|stored| !stored.is_before_slot()).map(RelayPosition::needed_lsn);
@@ -115,7 +115,7 @@ pub(crate) async fn check_timeline(
     stored: &RelayPosition,
     present: &TableOrigin,
     options: &RelayOptions,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let mut end = Some(text_of(&replication.query("IDENTIFY_SYSTEM").await?, 2)?);
     if present.timeline < stored.origin.timeline {
         end = None;
@@ -147,7 +147,7 @@ pub(crate) async fn check_replay(
     present: &TableOrigin,
     confirmed: Lsn,
     options: &RelayOptions,
-) -> Result<()> {
+) -> OutboxResult<()> {
     if stored.origin.started_us == present.started_us
         || stored.mark <= CommitMark::before(confirmed)
     {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_library::{Header, Record, SourcePosition, SourceRecord};
 use ottla_model::{TopicName, quoted};
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::limits::KNOWN_TOPICS_MAX;
 use crate::options::RelayOptions;
 use crate::postgres::{ColumnValues, SentColumn, escape_literal};
@@ -57,7 +57,11 @@ impl<'a> RowMapper<'a> {
     ///
     /// # Errors
     /// When it cannot be produced, and there is no dead-letter topic.
-    pub fn map(&mut self, values: &ColumnValues, position: SourcePosition) -> Result<SourceRecord> {
+    pub fn map(
+        &mut self,
+        values: &ColumnValues,
+        position: SourcePosition,
+    ) -> OutboxResult<SourceRecord> {
         if values.len() != self.columns.len() {
             return Err(OutboxError::malformed("number of values"));
         }
@@ -177,7 +181,7 @@ pub(crate) fn dead_letter(
     position: SourcePosition,
     record: Record,
     reason: &str,
-) -> Result<SourceRecord> {
+) -> OutboxResult<SourceRecord> {
     let row = row_name(&record);
     let Some(topic) = options.dead_letter_topic.as_deref() else {
         return Err(OutboxError::fault(format!(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_model::TopicName;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::limits::{BATCH_BYTES_MAX, NAME_BYTES_MAX};
 use crate::postgres::DatabaseAddress;
 
@@ -65,7 +65,7 @@ pub struct HeaderColumn {
 impl FromStr for HeaderColumn {
     type Err = OutboxError;
 
-    fn from_str(text: &str) -> Result<Self> {
+    fn from_str(text: &str) -> OutboxResult<Self> {
         let (column, header) = text.split_once(':').unwrap_or((text, text));
         if column.is_empty() || header.is_empty() {
             return Err(OutboxError::usage("expected COLUMN or COLUMN:HEADER"));
@@ -94,7 +94,7 @@ pub struct TopicTemplate {
 impl FromStr for TopicTemplate {
     type Err = OutboxError;
 
-    fn from_str(text: &str) -> Result<Self> {
+    fn from_str(text: &str) -> OutboxResult<Self> {
         let invalid = |reason: &dyn std::fmt::Display| {
             OutboxError::usage(format!(
                 "--topic: {reason}; pass a name such as orders, or outbox.event.{{aggregatetype}}"
@@ -132,7 +132,7 @@ impl RelayOptions {
         "ottla_".chars().chain(self.name.chars()).map(legal).take(NAME_BYTES_MAX).collect()
     }
 
-    pub(crate) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> OutboxResult<()> {
         let has_length = |name: &str| (1..=NAME_BYTES_MAX).contains(&name.len());
         let is_legal = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
         let slot = self.slot();

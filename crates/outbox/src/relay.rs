@@ -7,7 +7,7 @@ use ottla_library::Ottla;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::error::{OutboxError, OutboxErrorKind, Result};
+use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::first_start::FirstStart;
 use crate::history::{
     check_origin, check_replay, check_slot, check_timeline, origin_on, read_origin, read_position,
@@ -28,7 +28,7 @@ pub async fn run_relay(
     ottla: &Ottla,
     options: &RelayOptions,
     stop: impl Future<Output = ()>,
-) -> Result<()> {
+) -> OutboxResult<()> {
     options.check()?;
     let stopping = watch::Sender::new(false);
     let mut relay = TableRelay { ottla, options, sink: None, has_connected: false };
@@ -55,7 +55,7 @@ struct TableRelay<'a> {
 }
 
 impl<'a> TableRelay<'a> {
-    async fn run(&mut self, stopping: &watch::Sender<bool>) -> Result<()> {
+    async fn run(&mut self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
         let begin = Instant::now();
         let mut pause = RETRY_PAUSE_MIN;
         loop {
@@ -79,7 +79,7 @@ impl<'a> TableRelay<'a> {
         }
     }
 
-    async fn session(&mut self, stopping: &watch::Sender<bool>) -> Result<()> {
+    async fn session(&mut self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
         let slot = tokio::select! {
             biased;
             () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
@@ -95,7 +95,7 @@ impl<'a> TableRelay<'a> {
         slot.relay(self.ottla, self.options, sink, stopping).await
     }
 
-    async fn open_slot(&mut self) -> Result<OpenSlot> {
+    async fn open_slot(&mut self) -> OutboxResult<OpenSlot> {
         let ottla = self.ottla;
         let options = self.options;
         let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
@@ -148,7 +148,7 @@ impl<'a> TableRelay<'a> {
         &mut self,
         origin: &TableOrigin,
         setup: &DatabaseSetup,
-    ) -> Result<&mut RelaySink<'a>> {
+    ) -> OutboxResult<&mut RelaySink<'a>> {
         let options = self.options;
         let sink = match self.sink.take() {
             Some(mut sink) => {
@@ -177,7 +177,7 @@ async fn take_slot(
     queries: &mut DatabaseConnection,
     stored: Option<&RelayPosition>,
     options: &RelayOptions,
-) -> Result<DatabaseSetup> {
+) -> OutboxResult<DatabaseSetup> {
     let setup = DatabaseSetup::inspect(queries, options).await?;
     check_slot(stored, &setup, options)?;
     let reader = setup.slot.as_ref().and_then(|slot| slot.reader);

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::options::RelayOptions;
 use crate::position::Lsn;
 use crate::postgres::{
@@ -176,7 +176,7 @@ impl DatabaseSetup {
     pub async fn inspect(
         connection: &mut DatabaseConnection,
         options: &RelayOptions,
-    ) -> Result<Self> {
+    ) -> OutboxResult<Self> {
         let sql = format!(
             "WITH given AS (SELECT to_regclass({})::oid AS relation, {}::name AS publication, \
              {}::name AS slot, {}::text AS application) {FACTS}",

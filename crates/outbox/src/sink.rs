@@ -6,7 +6,7 @@
 use ottla_env::delay;
 use ottla_library::{ErrorKind, OrderedSource, Ottla, SourcePosition, SourceRecord};
 
-use crate::error::{OutboxError, OutboxErrorKind, Result};
+use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::history::read_position;
 use crate::limits::{DEAD_LETTER_PART_BYTES, RETRY_PAUSE_MAX};
 use crate::mapping::{ERROR_HEADER, dead_letter, row_name};
@@ -29,32 +29,32 @@ pub(crate) struct RelaySink<'a> {
 
 impl<'a> RelaySink<'a> {
     /// Fences the previous relay.
-    pub async fn open(ottla: &Ottla, options: &'a RelayOptions) -> Result<Self> {
+    pub async fn open(ottla: &Ottla, options: &'a RelayOptions) -> OutboxResult<Self> {
         let source = patiently(async || ottla.open_source(&options.name).await).await?;
         Ok(Self { options, stored: source.position().cloned(), source })
     }
 
-    pub fn position(&self) -> Result<Option<RelayPosition>> {
+    pub fn position(&self) -> OutboxResult<Option<RelayPosition>> {
         read_position(self.stored.as_ref(), self.options)
     }
 
-    pub fn mark(&self) -> Result<CommitMark> {
+    pub fn mark(&self) -> OutboxResult<CommitMark> {
         Ok(self.position()?.map(|position| position.mark).unwrap_or_default())
     }
 
     /// Learns the outcome of an append that the last session has cancelled. Fails if another relay has taken over.
-    pub async fn resume(&mut self) -> Result<()> {
+    pub async fn resume(&mut self) -> OutboxResult<()> {
         self.stored = patiently(async || self.source.append(&[]).await).await?.position;
         Ok(())
     }
 
     /// Fails if another relay has taken over, or the position is not the known one.
-    pub async fn check_owner(&mut self) -> Result<()> {
+    pub async fn check_owner(&mut self) -> OutboxResult<()> {
         Ok(self.try_append(&[]).await?)
     }
 
     /// Moves the position without a record.
-    pub async fn advance(&mut self, position: &RelayPosition) -> Result<()> {
+    pub async fn advance(&mut self, position: &RelayPosition) -> OutboxResult<()> {
         let position = position.encode();
         patiently(async || self.source.advance(position.clone()).await).await?;
         self.stored = Some(position);
@@ -65,7 +65,7 @@ impl<'a> RelaySink<'a> {
     ///
     /// # Errors
     /// Also for a refused record without a dead-letter topic. All records before it are then stored.
-    pub async fn append(&mut self, mut records: &[SourceRecord]) -> Result<()> {
+    pub async fn append(&mut self, mut records: &[SourceRecord]) -> OutboxResult<()> {
         // A refusal aborts all records of an attempt. Short attempts after it keep many refusals cheap.
         let mut window = records.len();
         while !records.is_empty() {
@@ -92,7 +92,7 @@ impl<'a> RelaySink<'a> {
         &mut self,
         refused: &SourceRecord,
         reason: &ottla_library::Error,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let is_dead_letter = self.options.dead_letter_topic.as_deref() == Some(&*refused.topic)
             && refused.record.headers.last().is_some_and(|(name, _)| name == ERROR_HEADER);
         let letter = match is_dead_letter {
@@ -153,7 +153,7 @@ pub(crate) async fn until_archived(
     ottla: &Ottla,
     options: &RelayOptions,
     mark: CommitMark,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let archived = patiently(async || ottla.archived_source_position(&options.name).await).await?;
     if read_position(archived.as_ref(), options)?.is_some_and(|archived| archived.mark >= mark) {
         return Ok(());

@@ -3,7 +3,7 @@
 use ottla_library::Ottla;
 use serde::Serialize;
 
-use crate::error::Result;
+use crate::error::OutboxResult;
 use crate::history::{check_origin, check_slot, check_timeline, read_origin, read_position};
 use crate::options::RelayOptions;
 use crate::postgres::{ConnectionPurpose, connect};
@@ -36,7 +36,7 @@ pub struct RelayStatus {
 ///
 /// # Errors
 /// A line for each fault of its set-up.
-pub async fn check_database(options: &RelayOptions) -> Result<()> {
+pub async fn check_database(options: &RelayOptions) -> OutboxResult<()> {
     options.check()?;
     let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
     let inspected = DatabaseSetup::inspect(&mut queries, options).await;
@@ -51,7 +51,7 @@ pub async fn check_database(options: &RelayOptions) -> Result<()> {
 ///
 /// # Errors
 /// When a relay with these options would not start.
-pub async fn relay_status(ottla: &Ottla, options: &RelayOptions) -> Result<RelayStatus> {
+pub async fn relay_status(ottla: &Ottla, options: &RelayOptions) -> OutboxResult<RelayStatus> {
     options.check()?;
     let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
     let setup = DatabaseSetup::inspect(&mut queries, options).await?;

@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::decoder::{DecodedRows, DeletionKeys, SlotDecoder};
-use crate::error::Result;
+use crate::error::OutboxResult;
 use crate::history::{check_origin, origin_on};
 use crate::limits::{
     CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, RETAINED_WARNING_BYTES,
@@ -41,7 +41,7 @@ pub(crate) struct OpenSlot {
 
 /// The rows that Ottla has, and that the slot still keeps.
 #[derive(Default)]
-struct AppendedRows {
+struct UnconfirmedRows {
     mark: CommitMark,
     keys: DeletionKeys,
     is_last: bool,
@@ -62,7 +62,7 @@ struct SlotSession<'a> {
     origin: TableOrigin,
     queries: Mutex<DatabaseConnection>,
     decoded: watch::Sender<DecodedRows>,
-    appended: watch::Sender<AppendedRows>,
+    appended: watch::Sender<UnconfirmedRows>,
     released: watch::Sender<ReleasedWal>,
 }
 
@@ -74,7 +74,7 @@ impl OpenSlot {
         options: &RelayOptions,
         sink: &mut RelaySink<'_>,
         stopping: &watch::Sender<bool>,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let stored = sink.mark()?;
         let start = self.start.mark;
         let session = SlotSession {
@@ -103,7 +103,7 @@ impl SlotSession<'_> {
         connection: &mut DatabaseConnection,
         stored: CommitMark,
         stopping: &watch::Sender<bool>,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let keys = self.setup.table.key_columns().map(|column| column.name.as_str());
         let keys = self.options.deletes.then(|| keys.collect());
         let mut decoder =
@@ -163,9 +163,9 @@ impl SlotSession<'_> {
         &self,
         connection: &mut DatabaseConnection,
         decoder: &mut SlotDecoder<'_>,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let mut is_asked = false;
-        let mut decode_all = |rows: &mut DecodedRows| -> Result<()> {
+        let mut decode_all = |rows: &mut DecodedRows| -> OutboxResult<()> {
             while let Some(body) = connection.buffered_copy_data()? {
                 let message = SlotMessage::parse(&body)?;
                 is_asked |= matches!(message, SlotMessage::Keepalive { wants_reply: true, .. });
@@ -188,14 +188,14 @@ impl SlotSession<'_> {
         connection: &mut DatabaseConnection,
         confirmed: Lsn,
         wants_reply: bool,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let received = self.decoded.borrow().end.mark.lsn;
         connection
             .send(&standby_status(received, confirmed, Clock::system().now(), wants_reply))
             .await
     }
 
-    async fn append(&self, sink: &mut RelaySink<'_>) -> Result<()> {
+    async fn append(&self, sink: &mut RelaySink<'_>) -> OutboxResult<()> {
         let has_work = |rows: &DecodedRows| rows.bytes > 0 || rows.fault.is_some() || rows.is_last;
         loop {
             let is_idle = timeout(IDLE_INTERVAL, until(&self.decoded, has_work)).await.is_err();
@@ -226,12 +226,12 @@ impl SlotSession<'_> {
         }
     }
 
-    async fn confirm(&self, mut confirmed: CommitMark) -> Result<()> {
+    async fn confirm(&self, mut confirmed: CommitMark) -> OutboxResult<()> {
         loop {
             until(&self.appended, |rows| rows.mark > confirmed || rows.is_last).await;
-            let mut rows = AppendedRows::default();
+            let mut rows = UnconfirmedRows::default();
             self.appended.send_modify(|appended| {
-                rows = AppendedRows { keys: std::mem::take(&mut appended.keys), ..*appended };
+                rows = UnconfirmedRows { keys: std::mem::take(&mut appended.keys), ..*appended };
             });
             if rows.mark > confirmed {
                 until_archived(self.ottla, self.options, rows.mark).await?;
@@ -243,12 +243,12 @@ impl SlotSession<'_> {
                 return Ok(());
             }
             let is_urgent =
-                |rows: &AppendedRows| rows.is_last || rows.keys.bytes >= UNDELETED_BYTES_MAX;
+                |rows: &UnconfirmedRows| rows.is_last || rows.keys.bytes >= UNDELETED_BYTES_MAX;
             let _elapsed = timeout(CONFIRM_PAUSE, until(&self.appended, is_urgent)).await;
         }
     }
 
-    async fn delete(&self, keys: DeletionKeys) -> Result<()> {
+    async fn delete(&self, keys: DeletionKeys) -> OutboxResult<()> {
         let table = &self.setup.table;
         // Another table may have taken the name.
         let mut conditions =
@@ -270,7 +270,7 @@ impl SlotSession<'_> {
         Ok(())
     }
 
-    async fn inspect(&self, stopping: &watch::Sender<bool>) -> Result<()> {
+    async fn inspect(&self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
         let mut warned_bytes = 0;
         loop {
             tokio::select! {

@@ -10,7 +10,7 @@ use std::{fmt, fs};
 use percent_encoding::percent_decode_str;
 
 use super::tls::DatabaseTls;
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::limits::CONNECT_TIMEOUT_DEFAULT;
 
 /// The parameters, each with its variable.
@@ -66,7 +66,7 @@ impl DatabaseAddress {
     ///
     /// # Errors
     /// For an unknown parameter, or an invalid value.
-    pub fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+    pub fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> OutboxResult<Self> {
         let url = ["postgres://", "postgresql://"].iter().find_map(|name| text.strip_prefix(name));
         let mut given = url.map_or_else(|| of_keywords(text), of_url)?;
         given.retain(|name, value| !value.is_empty() && !IGNORED.contains(&name.as_str()));
@@ -150,7 +150,7 @@ pub(super) fn invalid(reason: &str) -> OutboxError {
     ))
 }
 
-fn check_names(given: &LibpqParameters) -> Result<()> {
+fn check_names(given: &LibpqParameters) -> OutboxResult<()> {
     let known = PARAMETERS.map(|(name, _)| name);
     let Some(unknown) = given.keys().find(|name| !known.contains(&name.as_str())) else {
         return Ok(());
@@ -161,7 +161,7 @@ fn check_names(given: &LibpqParameters) -> Result<()> {
 }
 
 /// Reads a URL behind its scheme.
-fn of_url(url: &str) -> Result<LibpqParameters> {
+fn of_url(url: &str) -> OutboxResult<LibpqParameters> {
     let (rest, query) = url.split_once('?').unwrap_or((url, ""));
     let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
@@ -189,7 +189,7 @@ fn of_url(url: &str) -> Result<LibpqParameters> {
 }
 
 /// Reads `name=value name='a value'`.
-fn of_keywords(text: &str) -> Result<LibpqParameters> {
+fn of_keywords(text: &str) -> OutboxResult<LibpqParameters> {
     let mut given = LibpqParameters::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -217,7 +217,7 @@ fn of_keywords(text: &str) -> Result<LibpqParameters> {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<DatabaseAddress> {
+    fn parse(text: &str) -> OutboxResult<DatabaseAddress> {
         let variables = [("PGUSER", "relay"), ("PGPORT", "6000"), ("PGPASSWORD", "inherited")];
         let variables = BTreeMap::from(variables);
         DatabaseAddress::parse(text, &|name| variables.get(name).map(|value| value.to_string()))

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::messages::{ColumnValues, data_row, server_error};
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::limits::{
     LOGIN_MESSAGE_BYTES_MAX, LONG_QUERY_TIMEOUT, MESSAGE_BYTES_MAX, QUERY_TIMEOUT, READ_BYTES,
 };
@@ -40,23 +40,23 @@ impl DatabaseConnection {
     }
 
     /// Waits for the end of the login.
-    pub(super) async fn until_ready(&mut self) -> Result<()> {
+    pub(super) async fn until_ready(&mut self) -> OutboxResult<()> {
         while self.receive().await?.tag != b'Z' {}
         self.message_bytes_max = MESSAGE_BYTES_MAX;
         Ok(())
     }
 
     /// Runs statements that take little time, and returns their rows.
-    pub async fn query(&mut self, sql: &str) -> Result<Vec<ColumnValues>> {
+    pub async fn query(&mut self, sql: &str) -> OutboxResult<Vec<ColumnValues>> {
         self.query_within(sql, QUERY_TIMEOUT).await
     }
 
     /// The same for statements that wait for other transactions, or read a whole table.
-    pub async fn long_query(&mut self, sql: &str) -> Result<Vec<ColumnValues>> {
+    pub async fn long_query(&mut self, sql: &str) -> OutboxResult<Vec<ColumnValues>> {
         self.query_within(sql, LONG_QUERY_TIMEOUT).await
     }
 
-    async fn query_within(&mut self, sql: &str, time: Duration) -> Result<Vec<ColumnValues>> {
+    async fn query_within(&mut self, sql: &str, time: Duration) -> OutboxResult<Vec<ColumnValues>> {
         self.send_query(sql).await?;
         let mut rows = Vec::new();
         while let Some(row) = self.next_row(time).await? {
@@ -66,12 +66,12 @@ impl DatabaseConnection {
     }
 
     /// Starts a query. [`Self::next_row`] reads its result.
-    pub async fn send_query(&mut self, sql: &str) -> Result<()> {
+    pub async fn send_query(&mut self, sql: &str) -> OutboxResult<()> {
         self.send_with(|bytes| frontend::query(sql, bytes)).await
     }
 
     /// `None` at the end of the result, or at the beginning of a slot's stream.
-    pub async fn next_row(&mut self, time: Duration) -> Result<Option<ColumnValues>> {
+    pub async fn next_row(&mut self, time: Duration) -> OutboxResult<Option<ColumnValues>> {
         loop {
             let frame = timeout(time, self.receive()).await.map_err(|_| self.silence())??;
             match frame.tag {
@@ -83,7 +83,7 @@ impl DatabaseConnection {
     }
 
     /// The next message of a slot's stream among the received bytes.
-    pub fn buffered_copy_data(&mut self) -> Result<Option<Bytes>> {
+    pub fn buffered_copy_data(&mut self) -> OutboxResult<Option<Bytes>> {
         match self.buffered()? {
             None => Ok(None),
             Some(ServerFrame { tag: b'd', body }) => Ok(Some(body)),
@@ -92,7 +92,7 @@ impl DatabaseConnection {
     }
 
     /// Receives more bytes. Cancel safe.
-    pub async fn fill(&mut self) -> Result<()> {
+    pub async fn fill(&mut self) -> OutboxResult<()> {
         if self.input.capacity() - self.input.len() < READ_BYTES / 2 {
             self.input.reserve(READ_BYTES);
         }
@@ -103,7 +103,7 @@ impl DatabaseConnection {
         }
     }
 
-    pub async fn send(&mut self, bytes: &[u8]) -> Result<()> {
+    pub async fn send(&mut self, bytes: &[u8]) -> OutboxResult<()> {
         let write = async {
             self.socket.write_all(bytes).await?;
             self.socket.flush().await
@@ -113,7 +113,7 @@ impl DatabaseConnection {
     }
 
     /// Ends the session, and waits until the server has read all messages.
-    pub async fn close(&mut self) -> Result<()> {
+    pub async fn close(&mut self) -> OutboxResult<()> {
         let mut bytes = BytesMut::new();
         frontend::terminate(&mut bytes);
         self.send(&bytes).await?;
@@ -130,14 +130,14 @@ impl DatabaseConnection {
     pub(super) async fn send_with(
         &mut self,
         write: impl FnOnce(&mut BytesMut) -> io::Result<()>,
-    ) -> Result<()> {
+    ) -> OutboxResult<()> {
         let mut bytes = BytesMut::new();
         write(&mut bytes)
             .map_err(|error| OutboxError::usage(format!("{}: {error}", self.place)))?;
         self.send(&bytes).await
     }
 
-    pub(super) async fn receive(&mut self) -> Result<ServerFrame> {
+    pub(super) async fn receive(&mut self) -> OutboxResult<ServerFrame> {
         loop {
             if let Some(frame) = self.buffered()? {
                 return Ok(frame);
@@ -147,7 +147,7 @@ impl DatabaseConnection {
     }
 
     /// The next whole message, without notices. An error of the server is returned as such.
-    fn buffered(&mut self) -> Result<Option<ServerFrame>> {
+    fn buffered(&mut self) -> OutboxResult<Option<ServerFrame>> {
         while let Some(&[tag, ref length @ ..]) = self.input.first_chunk::<HEAD_BYTES>() {
             let body_bytes = (u32::from_be_bytes(*length) as usize).checked_sub(length.len());
             let body_bytes = body_bytes.filter(|bytes| *bytes <= self.message_bytes_max);
@@ -176,7 +176,7 @@ impl DatabaseConnection {
 }
 
 /// Parses a column of the first row.
-pub(crate) fn text_of<T: FromStr>(rows: &[ColumnValues], column: usize) -> Result<T> {
+pub(crate) fn text_of<T: FromStr>(rows: &[ColumnValues], column: usize) -> OutboxResult<T> {
     let parse = || String::from_utf8_lossy(rows.first()?.get(column)?.as_ref()?).parse().ok();
     parse().ok_or_else(|| OutboxError::malformed("result of a query"))
 }

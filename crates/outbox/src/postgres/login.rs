@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::tls::{BindingMode, SslMode, end_point_hash};
 use super::{DatabaseAddress, DatabaseConnection, escape_identifier};
-use crate::error::{OutboxError, OutboxErrorKind, Result};
+use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 
 /// The `application_name` of all connections.
 pub(crate) const RELAY_APPLICATION: &str = "ottla outbox";
@@ -57,7 +57,7 @@ pub(crate) enum ConnectionPurpose {
 pub(crate) async fn connect(
     address: &DatabaseAddress,
     purpose: ConnectionPurpose,
-) -> Result<DatabaseConnection> {
+) -> OutboxResult<DatabaseConnection> {
     let mode = address.tls.mode;
     let is_refusal = |error: &OutboxError| {
         error.kind() == OutboxErrorKind::Denied && !["28P01", "42501"].contains(&error.sql_state())
@@ -105,7 +105,7 @@ async fn attempt(
     address: &DatabaseAddress,
     purpose: ConnectionPurpose,
     wants_tls: bool,
-) -> Result<DatabaseConnection> {
+) -> OutboxResult<DatabaseConnection> {
     let lost = |error| OutboxError::transient(format!("cannot connect to {address}: {error}"));
     let connector = wants_tls.then(|| address.tls.connector()).transpose()?;
     let mut socket = connect_host(&address.host, address.port).await.map_err(lost)?;
@@ -154,7 +154,7 @@ async fn log_in(
     connection: &mut DatabaseConnection,
     address: &DatabaseAddress,
     certificate_hash: Option<Vec<u8>>,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let password = || {
         address.password().ok_or_else(|| {
             OutboxError::denied(format!("{address} asks for a password"))
@@ -197,7 +197,7 @@ async fn log_in(
     expect(connection, ACCEPTED).await.map(drop)
 }
 
-async fn send_password(connection: &mut DatabaseConnection, password: &str) -> Result<()> {
+async fn send_password(connection: &mut DatabaseConnection, password: &str) -> OutboxResult<()> {
     connection.send_with(|bytes| frontend::password_message(password.as_bytes(), bytes)).await
 }
 
@@ -205,7 +205,7 @@ async fn scram(
     connection: &mut DatabaseConnection,
     mechanism: &str,
     mut exchange: ScramSha256,
-) -> Result<()> {
+) -> OutboxResult<()> {
     let refused = |error| OutboxError::denied(format!("the database fails SCRAM: {error}"));
     let first = exchange.message();
     connection.send_with(|bytes| frontend::sasl_initial_response(mechanism, first, bytes)).await?;
@@ -214,12 +214,12 @@ async fn scram(
     exchange.finish(&expect(connection, SASL_FINAL).await?).map_err(refused)
 }
 
-async fn expect(connection: &mut DatabaseConnection, expected: u32) -> Result<Bytes> {
+async fn expect(connection: &mut DatabaseConnection, expected: u32) -> OutboxResult<Bytes> {
     let (request, body) = next_request(connection).await?;
     if request == expected { Ok(body) } else { Err(OutboxError::malformed("step of the login")) }
 }
 
-async fn next_request(connection: &mut DatabaseConnection) -> Result<(u32, Bytes)> {
+async fn next_request(connection: &mut DatabaseConnection) -> OutboxResult<(u32, Bytes)> {
     let mut frame = connection.receive().await?;
     let request = frame.body.try_get_u32().ok().filter(|_| frame.tag == b'R');
     Ok((request.ok_or_else(|| OutboxError::malformed("step of the login"))?, frame.body))

@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use ottla_model::TimestampMs;
 
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 use crate::position::Lsn;
 
 /// PostgreSQL's times begin with the year 2000.
@@ -49,7 +49,7 @@ pub(crate) enum SlotMessage {
 }
 
 impl SlotMessage {
-    pub fn parse(body: &[u8]) -> Result<Self> {
+    pub fn parse(body: &[u8]) -> OutboxResult<Self> {
         Self::read(body).ok_or_else(|| OutboxError::malformed("message of logical replication"))
     }
 
@@ -105,7 +105,7 @@ fn tuple(bytes: &[u8]) -> Option<ColumnValues> {
     })
 }
 
-pub(super) fn data_row(body: &[u8]) -> Result<ColumnValues> {
+pub(super) fn data_row(body: &[u8]) -> OutboxResult<ColumnValues> {
     let length = |rest: &mut Bytes| Some(rest.try_get_i32().ok()?.try_into().ok());
     values(body, length).ok_or_else(|| OutboxError::malformed("row"))
 }

@@ -11,7 +11,7 @@ use ottla_tls::{
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
 use super::address::{LibpqParameters, invalid};
-use crate::error::{OutboxError, Result};
+use crate::error::{OutboxError, OutboxResult};
 
 /// The values of `sslmode`, the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +45,7 @@ pub(super) struct DatabaseTls {
 }
 
 impl DatabaseTls {
-    pub fn of(given: &LibpqParameters, home: Option<&Path>) -> Result<Self> {
+    pub fn of(given: &LibpqParameters, home: Option<&Path>) -> OutboxResult<Self> {
         let value = |name: &str| given.get(name).map(String::as_str);
         let file = |name: &str, default: &str| {
             let default = home.map(|home| home.join(".postgresql").join(default));
@@ -89,7 +89,7 @@ impl DatabaseTls {
         })
     }
 
-    pub fn connector(&self) -> Result<Connector> {
+    pub fn connector(&self) -> OutboxResult<Connector> {
         let read = |name: &str, path: &Option<PathBuf>| {
             let Some(path) = path else { return Ok(None) };
             fs::read(path).map(Some).map_err(|error| {
@@ -116,7 +116,7 @@ impl DatabaseTls {
         connector: &Connector,
         socket: Socket,
         host: &str,
-    ) -> Result<Secured> {
+    ) -> OutboxResult<Secured> {
         let secured = connector.connect(socket, host).await.map_err(|error| match error {
             HandshakeError::Io(_) | HandshakeError::Closed | HandshakeError::TimedOut => {
                 OutboxError::transient(format!("database at {host}: {error}"))
