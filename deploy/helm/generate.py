@@ -33,6 +33,7 @@ OPTIONAL = {
     "external.tlsSecret",
     "icebergCatalog",
     "namespaces",
+    "pipelines",
     "prometheusRule",
     "restApi",
     "schemaRegistry",

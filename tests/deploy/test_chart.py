@@ -195,6 +195,17 @@ def test_namespaces_and_aliases_reach_the_hook_and_the_outside_listener():
     assert named(resources, "ConfigMap", "prod-ottla-broker")["data"]["OTTLA__KAFKA__LISTENER_NAMESPACES"] == "OUTSIDE:red"
 
 
+def test_a_pipeline_reaches_the_hook_with_its_source_also_when_topics_are_pruned():
+    topics = [{"name": "orders"}]
+    pipelines = [{"name": "shop", "source": "orders", "stages": [{"name": "price", "outputs": ["total"], "timeout": "30s"}]}]
+    values = [f"--set-json=topics={json.dumps(topics)}", f"--set-json=pipelines={json.dumps(pipelines)}"]
+    resources = render(*CASES["aws-values"], *values, "--set=prune={topics}", "--set=allowRenderedPrune=true")
+    files = named(resources, "ConfigMap", "prod-ottla-setup")["data"]
+    kept = json.loads(files["kept.json"])
+    assert (kept["pipelines"], kept["topics"]) == (pipelines, topics)
+    assert "pipelines" not in json.loads(files["pruned.json"])
+
+
 def test_declared_schemas_reach_the_hook():
     schemas = [{"subject": "orders-value", "compatibility": "FULL", "schema": '["null", "long"]'}]
     resources = render(*CASES["aws-values"], "--set=schemaRegistry.enabled=true", f"--set-json=schemas={json.dumps(schemas)}")

@@ -256,9 +256,12 @@ quotas: []
 # Schemas. Each has its text in `schema`. Needs `schemaRegistry.enabled`.
 # @schema {"items": {"$ref": "#/definitions/schema"}}
 schemas: []
-# Aliases of topics. The hook reaches the brokers' admin ports for them, and for `namespaces`.
+# Aliases of topics. The hook reaches the brokers' admin ports for them, and for `pipelines` and `namespaces`.
 # @schema {"items": {"$ref": "#/definitions/alias"}}
 aliases: []
+# [Pipelines](../pipelines.md). The hook never deletes one.
+# @schema {"items": {"$ref": "#/definitions/pipeline"}}
+pipelines: []
 # Ottla's [namespaces](../namespaces.md), each with its limits and its own lists. The hook never deletes one, or anything in it.
 # @schema {"items": {"$ref": "#/definitions/namespace"}}
 namespaces: []

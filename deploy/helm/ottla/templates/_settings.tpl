@@ -141,11 +141,12 @@ A change of it restarts no controller.
 {{- end -}}
 {{- $prune := ternary $values.prune (without $values.prune "topics") (empty (include "ottla.holdsTopicsBack" (first .))) -}}
 {{- $manifest := dict -}}
-{{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas "schemas" ($values.schemas | default list) "aliases" ($values.aliases | default list) "namespaces" $namespaces -}}
+{{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas "schemas" ($values.schemas | default list) "aliases" ($values.aliases | default list) "pipelines" ($values.pipelines | default list) "namespaces" $namespaces -}}
 {{- $isPruned := has $kind $prune -}}
 {{- if and (eq $isPruned (last $)) (or $entries $isPruned) }}{{ $_ := set $manifest $kind $entries }}{{ end -}}
 {{- end -}}
-{{- /* The pruned lists are applied last, and an alias needs its topic. */ -}}
-{{- if and (not (last .)) $values.topics (or $values.aliases $namespaces) }}{{ $_ := set $manifest "topics" $values.topics }}{{ end -}}
+{{- /* The pruned lists are applied last, and an alias or a pipeline needs its topic. */ -}}
+{{- if and (not (last .)) $values.topics (or $values.aliases $values.pipelines $namespaces) }}{{ $_ := set $manifest "topics" $values.topics }}{{ end -}}
+{{- if and (not (last .)) $values.aliases $values.pipelines }}{{ $_ := set $manifest "aliases" $values.aliases }}{{ end -}}
 {{- if $manifest }}{{ toPrettyJson $manifest }}{{ end -}}
 {{- end }}
