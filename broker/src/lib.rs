@@ -32,5 +32,6 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use api::metadata::STORED_ID_TAG;
 pub use api::rights::reference_page as rights_page;
 pub use broker::{Broker, BrokerStartError, InProcessDoor};

@@ -7,6 +7,7 @@
 //! bounded number of topics, and the next one the rest.
 //!
 //! A blocked librdkafka producer also sees [spare ids](ottla_service::routing::spare_ids) of its leaders.
+//! Ottla's library asks for the topic behind each alias, with [`STORED_ID_TAG`].
 //!
 //! - v1: all topics by null instead of an empty list; controller id, rack, internal flag.
 //! - v2: cluster id. v3: throttle time.
@@ -21,6 +22,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use kafka_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -48,6 +50,9 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext, ResponsePart, ResponsePartError,
 };
+
+/// Ottla's own tagged field of Metadata. In a request it is empty. Each alias in the response then has the id of its topic in it.
+pub const STORED_ID_TAG: i32 = 10_105;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::Metadata,
@@ -151,6 +156,7 @@ pub(crate) struct FoundTopics {
     topics: Vec<FoundTopic>,
     operations: RequestedOperations,
     has_spare_ids: bool,
+    has_stored_ids: bool,
 }
 
 /// The allowed operations that a request asks for; in older versions it cannot ask.
@@ -175,12 +181,13 @@ pub(crate) async fn find_topics(
         on_topics: request.include_topic_authorized_operations,
         on_cluster: request.include_cluster_authorized_operations,
     };
+    let has_stored_ids = request.unknown_tagged_fields.contains_key(&STORED_ID_TAG);
     let topics = if wants_all {
         service.list_topics(caller).await.into_iter().map(FoundTopic::Topic).collect()
     } else {
         find_named(service, caller, request.topics.unwrap_or_default(), may_create).await
     };
-    FoundTopics { version, topics, operations, has_spare_ids: false }
+    FoundTopics { version, topics, operations, has_spare_ids: false, has_stored_ids }
 }
 
 impl FoundTopics {
@@ -206,6 +213,7 @@ impl FoundTopics {
                     let nodes = placement.topic(topic).listed_ids() * size_of::<BrokerId>();
                     let partitions = usize::try_from(topic.partitions).unwrap_or(0);
                     let name = topic.name.as_str().len();
+                    encoded += usize::from(self.has_stored_ids) * STORED_ID_BYTES;
                     encoded += name + partitions * PARTITION_FIELDS_BYTES + nodes;
                     structure += name + partitions * size_of::<MetadataResponsePartition>() + nodes;
                 }
@@ -220,7 +228,7 @@ impl FoundTopics {
 
     /// The response.
     pub fn response(self, service: &Service, caller: &Caller) -> MetadataResponse {
-        let Self { version, topics, operations, has_spare_ids } = self;
+        let Self { version, topics, operations, has_spare_ids, has_stored_ids } = self;
         let access = service.access(caller);
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
@@ -231,8 +239,10 @@ impl FoundTopics {
             let name = found.described_name();
             let is_asked = operations.on_topics && name.is_some();
             let allowed = access.operations(is_asked, ResourceType::Topic, name.unwrap_or(""));
-            topic_response(found, version, &route, &spare_ids)
-                .with_topic_authorized_operations(allowed)
+            let stored_id = found.stored_id_field().filter(|_| has_stored_ids);
+            let mut topic = topic_response(found, version, &route, &spare_ids);
+            topic.unknown_tagged_fields.extend(stored_id);
+            topic.with_topic_authorized_operations(allowed)
         });
         let listed = listed_brokers(&route.placement, caller);
         let shown = listed.filter_map(|broker| broker_response(broker, &caller.listener));
@@ -276,6 +286,8 @@ const RESPONSE_FIELDS_BYTES: usize = 128;
 const BROKER_FIELDS_BYTES: usize = 24;
 /// The fields of a topic without its name.
 const TOPIC_FIELDS_BYTES: usize = 40;
+/// The field [`STORED_ID_TAG`] with its tag and length.
+const STORED_ID_BYTES: usize = 20;
 /// The fields of a partition without its replicas.
 const PARTITION_FIELDS_BYTES: usize = 32;
 
@@ -286,6 +298,11 @@ enum FoundTopic {
 }
 
 impl FoundTopic {
+    fn stored_id_field(&self) -> Option<(i32, Bytes)> {
+        let Self::Topic(topic) = self else { return None };
+        topic.is_alias().then(|| (STORED_ID_TAG, Bytes::copy_from_slice(&topic.id.0.to_be_bytes())))
+    }
+
     /// Its name, if the client may describe it.
     fn described_name(&self) -> Option<&str> {
         match self {

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
     BrokerId, FetchRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataResponse,
 };
 use ottla_archive::ArchiveError;
+use ottla_broker::STORED_ID_TAG;
 use ottla_client::kafka::topic_name;
 use ottla_client::topics::{EARLIEST, LATEST, METADATA_VERSION};
 use ottla_model::{NamespaceName, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
@@ -35,6 +36,8 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 pub(crate) struct KnownTopic {
     pub name: Arc<str>,
     pub id: Uuid,
+    /// The id of the topic behind an alias, and otherwise `id`.
+    pub stored_id: Uuid,
     pub partitions: i32,
 }
 
@@ -99,11 +102,17 @@ impl RecordSource {
                 let name: Arc<str> = topic.name.as_deref().map_or("", |name| name.as_str()).into();
                 check(format_args!("topic {name}"), topic.error_code, None)?;
                 let partitions = topic.partitions.len() as i32;
-                topics.push(KnownTopic { name, id: topic.topic_id, partitions });
+                let id = topic.topic_id;
+                let stored_id = topic.unknown_tagged_fields.get(&STORED_ID_TAG);
+                let stored_id = stored_id.map_or(Ok(id), |bytes| Uuid::from_slice(bytes));
+                let stored_id = stored_id.map_err(|_| incomplete())?;
+                topics.push(KnownTopic { name, id, stored_id, partitions });
             }
             Ok(topics)
         };
-        self.link.repeat(METADATA_VERSION, &metadata_request(name, may_create), read).await
+        let mut request = metadata_request(name, may_create);
+        request.unknown_tagged_fields.insert(STORED_ID_TAG, Bytes::new());
+        self.link.repeat(METADATA_VERSION, &request, read).await
     }
 
     pub async fn topic(&mut self, name: &str) -> Result<KnownTopic> {
@@ -248,6 +257,7 @@ async fn topics_in(
         is_wanted.then(|| KnownTopic {
             name: own_name.into(),
             id: Uuid::from_u128(topic.id.0),
+            stored_id: Uuid::from_u128(topic.id.0),
             partitions: topic.partitions,
         })
     });
