@@ -30,7 +30,7 @@ pub const EXAMPLES: &[Examples] = &[
 pub enum SourceCommand {
     /// List the sources with their positions, and the endpoints with the topics that they hold.
     List(NodeArgs),
-    /// Show one source or endpoint.
+    /// Show one source with its position, or one endpoint with its unexpired steps.
     Describe(NamedSourceArgs),
     /// Forget the position of a source or the steps of an endpoint, and end its holds.
     ///
@@ -100,7 +100,7 @@ fn print_reports(reports: &[SourceReport], output: OutputFormat) -> Result<(), F
         [
             report.name.clone(),
             report.kind.clone(),
-            report.position.clone().unwrap_or("-".to_owned()),
+            progress(report),
             utc(TimestampMs(report.changed_ms)),
             human_bytes(report.bytes as u64),
             report.held_topics.join(","),
@@ -109,6 +109,18 @@ fn print_reports(reports: &[SourceReport], output: OutputFormat) -> Result<(), F
     match output {
         OutputFormat::Json => print_json("Source", reports),
         OutputFormat::Table => print_rows(heads, reports.iter().map(row)),
+    }
+}
+
+/// The position of a source, or the unexpired steps of an endpoint.
+fn progress(report: &SourceReport) -> String {
+    match (report.first_step, report.open_step) {
+        (Some(first), Some(open)) if first < open => {
+            format!("steps {first} to {}, {open} is open", open - 1)
+        }
+        (_, Some(open)) => format!("step {open} is open"),
+        (Some(first), None) => format!("steps from {first}"),
+        (None, None) => report.position.clone().unwrap_or("-".to_owned()),
     }
 }
 

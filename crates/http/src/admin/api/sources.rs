@@ -1,7 +1,10 @@
 //! The sources of ordered appends, and the endpoints of steps: the transactional ids that own documents.
 
+use std::ops::Range;
+
 use axum::http::StatusCode;
 use ottla_appends::{SOURCE_KEY, SOURCE_KIND, listed_summary};
+use ottla_model::varint;
 use ottla_pipelines::PIPELINE_KIND;
 use ottla_service::owned::{OwnerQuery, OwnerSummary};
 use schemars::JsonSchema;
@@ -9,6 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use super::table::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
+
+/// These follow `docs/formats/steps.md`. The crate that writes them builds on this one.
+const STEP_INPUT_KIND: &str = "step input";
+const STEP_HEAD_KEY: &str = "head";
+const STEP_HEAD_VERSION: u8 = 1;
 
 /// A source of ordered appends, or an endpoint of steps.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +34,12 @@ pub struct SourceReport {
     pub bytes: usize,
     /// The topics whose records it keeps from retention and key compaction.
     pub held_topics: Vec<String>,
+    /// The first unexpired step of an endpoint. A list omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_step: Option<u64>,
+    /// The step of an input that is just beyond the recorded ones. A list omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_step: Option<u64>,
 }
 
 /// A page of sources and endpoints.
@@ -62,6 +76,8 @@ impl From<OwnerSummary> for SourceReport {
             changed_ms: owner.changed.0,
             bytes: owner.bytes,
             held_topics: owner.held_topics,
+            first_step: None,
+            open_step: None,
         }
     }
 }
@@ -81,7 +97,22 @@ pub(super) async fn get_source(call: &ApiCall, named: NamedSource) -> ApiResult<
         let message = "no such source or endpoint that you may describe; see `ottla source list`";
         ApiError::new(StatusCode::NOT_FOUND, message)
     };
-    Ok(find(call, &named.source).await?.ok_or_else(missing)?.into())
+    let mut report = SourceReport::from(find(call, &named.source).await?.ok_or_else(missing)?);
+    if report.kind != SOURCE_KIND {
+        let (service, caller) = call.caller()?;
+        let owned = Box::pin(service.read_owned(&caller, &named.source, STEP_HEAD_KEY)).await?;
+        let steps = owned.get(STEP_HEAD_KEY).and_then(|head| steps_of_head(head));
+        report.first_step = steps.as_ref().map(|steps| steps.start);
+        report.open_step = steps.filter(|_| report.kind == STEP_INPUT_KIND).map(|steps| steps.end);
+    }
+    Ok(report)
+}
+
+/// The unexpired steps in the head of an endpoint, which follow its version and its epoch.
+fn steps_of_head(head: &[u8]) -> Option<Range<u64>> {
+    let mut rest = head.strip_prefix(&[STEP_HEAD_VERSION])?.get(size_of::<u64>()..)?;
+    let first = varint::take(&mut rest)?;
+    Some(first..first.checked_add(varint::take(&mut rest)?)?)
 }
 
 pub(super) async fn delete_source(call: &ApiCall, named: NamedSource) -> ApiResult<NoFields> {
