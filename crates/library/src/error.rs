@@ -72,7 +72,7 @@ impl Error {
         &self.stored
     }
 
-    /// After an append: the index of the record that cannot be produced. Nothing is committed.
+    /// The index of the record that cannot be produced, if one is at fault. An append or a step's write has then stored nothing.
     pub fn refused_record(&self) -> Option<usize> {
         self.refused_record
     }

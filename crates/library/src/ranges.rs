@@ -1,8 +1,11 @@
 //! Fetches ranges of offsets for `ottla-steps`. Unlike a reader, it keeps no positions and never passes deleted records.
+//! It identifies a topic by its own id, also behind an alias.
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
+use ottla_env::delay;
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
 use ottla_wire::batch;
 use ottla_wire::fetched::{AbortedProducers, end_of};
@@ -10,26 +13,38 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::cursor::Cursor;
-use crate::error::{Error, ErrorKind, Result, incomplete};
+use crate::error::{ErrorKind, Result, incomplete};
 use crate::handle::Ottla;
 use crate::limits::{FETCH_WAIT_MAX, PARTITIONS_INTERVAL, POLL_BYTES};
 use crate::link::Retries;
 use crate::options::{ReadOptions, Start};
-use crate::record::{PartitionKey, RecordDecoder, StoredRecord};
-use crate::source::FetchedPart;
+use crate::producer::Producer;
+use crate::record::{PartitionKey, Record, RecordDecoder, StoredRecord};
+use crate::source::{FetchedPart, KnownTopic};
 
 /// One incarnation of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeTopic {
     /// Its name.
     pub name: Arc<str>,
-    /// A recreated topic has another one.
+    /// It is the same under every name. A recreated topic has another one.
     pub id: TopicId,
+    /// The id in requests. That of an alias differs from `id`, and is never given to another topic.
+    pub client_id: TopicId,
     /// The number of its partitions.
     pub partitions: i32,
 }
 
 impl RangeTopic {
+    fn of(name: &str, topic: &KnownTopic) -> Self {
+        Self {
+            name: name.into(),
+            id: TopicId(topic.stored_id.as_u128()),
+            client_id: TopicId(topic.id.as_u128()),
+            partitions: topic.partitions,
+        }
+    }
+
     /// Its partitions, in order.
     pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
         let topic = self.id;
@@ -42,6 +57,8 @@ impl RangeTopic {
 pub struct RangeToFetch {
     /// The name that its records get.
     pub topic: Arc<str>,
+    /// The [id in requests](RangeTopic::client_id) of that name.
+    pub client_id: TopicId,
     /// The partition.
     pub partition: PartitionId,
     /// Records outside of these are left out.
@@ -59,7 +76,7 @@ pub enum FetchedRange {
     },
     /// The partition lacks the first offset.
     OutOfRange,
-    /// No topic has the id.
+    /// No topic or alias has the id.
     TopicDeleted,
 }
 
@@ -82,8 +99,7 @@ impl RangeFetcher {
         let look_up = self.cursor.source.topics(Some(name), may_create);
         let topic = self.ottla.instance().run(look_up).await?.pop().ok_or_else(incomplete)?;
         self.looked_at = Instant::now();
-        let id = TopicId(topic.id.as_u128());
-        Ok(RangeTopic { name: name.into(), id, partitions: topic.partitions })
+        Ok(RangeTopic::of(name, &topic))
     }
 
     /// Whether the last look-up is old enough to look for new partitions.
@@ -93,7 +109,8 @@ impl RangeFetcher {
 
     /// The offset of each partition at a start.
     pub async fn offsets(&mut self, topic: &RangeTopic, start: Start) -> Result<Vec<i64>> {
-        let keys: Vec<_> = topic.partition_ids().map(|id| key_of(&topic.name, id)).collect();
+        let key = |id: PartitionId| key_of(&topic.name, topic.client_id, id.index);
+        let keys: Vec<_> = topic.partition_ids().map(key).collect();
         self.ottla.instance().run(self.cursor.find(&keys, start)).await
     }
 
@@ -125,8 +142,9 @@ impl RangeFetcher {
         ranges: &[RangeToFetch],
         partition_bytes: usize,
     ) -> Result<Vec<FetchedRange>> {
-        let start_of =
-            |range: &RangeToFetch| (key_of(&range.topic, range.partition), range.offsets.start);
+        let start_of = |range: &RangeToFetch| {
+            (key_of(&range.topic, range.client_id, range.partition.index), range.offsets.start)
+        };
         let wanted: Vec<_> = ranges.iter().map(start_of).collect();
         let deadline = Instant::now() + FETCH_WAIT_MAX;
         let parts = self.cursor.source.fetch_within(&wanted, deadline, partition_bytes).await?;
@@ -148,15 +166,46 @@ impl RangeFetcher {
     }
 }
 
-/// Waits until an instance closes. Returns the error that its operations have from then on.
-pub async fn until_closed(ottla: &Ottla) -> Error {
-    let ended: Result<()> = ottla.instance().run(std::future::pending()).await;
-    ended.err().unwrap_or_else(Error::closed)
+/// Waits on the runtime of an instance. It fails as soon as that closes.
+pub async fn pause(ottla: &Ottla, time: Duration) -> Result<()> {
+    let wait = async {
+        delay(time).await;
+        Ok(())
+    };
+    ottla.instance().run(wait).await
 }
 
-fn key_of(topic: &Arc<str>, partition: PartitionId) -> PartitionKey {
-    let topic_id = Uuid::from_u128(partition.topic.0);
-    PartitionKey { topic_id, index: partition.index.0, topic: Arc::clone(topic) }
+/// Adds the records from `first` on to a transaction. Returns the topic that has the name afterwards, at the same broker.
+pub async fn send_from(
+    producer: &mut Producer,
+    name: &str,
+    records: &[Record],
+    first: usize,
+) -> Result<RangeTopic> {
+    let failure = match producer.send_from(name, records.to_vec(), first).await {
+        Ok(topic) => return Ok(RangeTopic::of(name, &topic)),
+        // The transaction will not commit.
+        Err(error) => error.with_stored(Vec::new()),
+    };
+    Err(match failure.refused_record() {
+        Some(index) => {
+            failure.with_advice(&format!("nothing is stored: change or remove record {index}"))
+        }
+        None => failure,
+    })
+}
+
+/// The pauses that quotas have asked of a producer in its present transaction.
+pub fn throttled(producer: &Producer) -> Duration {
+    producer.throttled
+}
+
+fn key_of(topic: &Arc<str>, client_id: TopicId, index: PartitionIndex) -> PartitionKey {
+    PartitionKey {
+        topic_id: Uuid::from_u128(client_id.0),
+        index: index.0,
+        topic: Arc::clone(topic),
+    }
 }
 
 fn decode(

@@ -1,6 +1,10 @@
 //! The configs of endpoints. They may change between two openings.
 
+use std::time::Duration;
+
 use ottla_library::{Codec, Start};
+
+use crate::limits::TRANSACTION_TIMEOUT_DEFAULT;
 
 /// The config of an input.
 #[derive(Clone, Debug)]
@@ -54,17 +58,28 @@ impl StepInputConfig {
 pub struct StepOutputConfig {
     pub(crate) topic: String,
     pub(crate) codec: Codec,
+    pub(crate) transaction_timeout: Duration,
 }
 
 impl StepOutputConfig {
     /// Writes to this topic. A new output creates a missing one, unless the node's settings forbid that.
     pub fn new(topic: impl Into<String>) -> Self {
-        Self { topic: topic.into(), codec: Codec::None }
+        Self {
+            topic: topic.into(),
+            codec: Codec::None,
+            transaction_timeout: TRANSACTION_TIMEOUT_DEFAULT,
+        }
     }
 
     /// Compresses batches.
     #[must_use]
     pub fn compression(self, codec: Codec) -> Self {
         Self { codec, ..self }
+    }
+
+    /// The time within which each write must end. The default is a minute.
+    #[must_use]
+    pub fn transaction_timeout(self, transaction_timeout: Duration) -> Self {
+        Self { transaction_timeout, ..self }
     }
 }

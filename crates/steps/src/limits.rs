@@ -1,5 +1,7 @@
 //! The bounds of endpoints, each with its reason.
 
+use std::time::Duration;
+
 /// The unexpired steps of one endpoint. Every controller has them in memory, and one change expires them all.
 pub const STEPS_MAX: usize = 10_000;
 
@@ -29,6 +31,15 @@ pub const STALLED_FETCHES_MAX: usize = 120;
 
 /// The attempts at one change. One fails after a lost response, an expired producer, or beside another endpoint that opens.
 pub const ATTEMPTS_MAX: usize = 8;
+
+/// A waiting reader asks this often whether its input is fenced, deleted or restored. Each time costs a query of the leader.
+pub const OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Kafka's default for the time of a transaction. After a crash without a successor, readers wait this long.
+pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+
+/// A failed write is blamed on a quota whose pauses, times this, cover its time. A broker reports at most 30 seconds of each.
+pub const THROTTLE_BLAME_FACTOR: u32 = 4;
 
 /// The highest number of a step. Other languages have signed numbers.
 pub const STEP_NUMBER_MAX: u64 = i64::MAX as u64 - 1;

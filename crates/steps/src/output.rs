@@ -8,15 +8,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use ottla_library::owned::{self, OwnedDocuments, OwnedOutcome};
-use ottla_library::ranges::{RangeFetcher, RangeTopic};
-use ottla_library::{ErrorKind, Ottla, Producer, ProducerOptions, Record, Result};
+use ottla_library::ranges::{self, RangeFetcher, RangeTopic};
+use ottla_library::{Error, ErrorKind, Ottla, Producer, ProducerOptions, Record, Result};
+use tokio::time::Instant;
 
 use crate::config::StepOutputConfig;
 use crate::documents::{EndpointHead, HEAD_KEY, StepDocument, TOPICS_KEY, step_key};
-use crate::limits::{ATTEMPTS_MAX, STEPS_MAX};
-use crate::store::{EndpointName, EndpointStore, steps_in};
+use crate::limits::{ATTEMPTS_MAX, STEPS_MAX, THROTTLE_BLAME_FACTOR};
+use crate::store::{ALIAS_LOST, EndpointName, EndpointStore, steps_in};
 use crate::tally::RecordTally;
 
 /// A sign that the engine is not deterministic. It is also logged. The stored records stay as they are.
@@ -62,6 +64,15 @@ pub struct StepReceipt {
 struct CurrentStep {
     step: u64,
     tally: RecordTally,
+}
+
+/// The course of a write that has failed.
+#[derive(Clone, Copy)]
+struct WritePace {
+    elapsed: Duration,
+    throttled: Duration,
+    /// Whether it has reached its commit.
+    is_sent: bool,
 }
 
 /// The stored steps of an output.
@@ -121,6 +132,7 @@ pub struct StepOutput {
     current: Option<CurrentStep>,
     producer: Option<Producer>,
     options: ProducerOptions,
+    transaction_timeout: Duration,
     topic: RangeTopic,
     fetcher: RangeFetcher,
     changes: Vec<String>,
@@ -133,7 +145,9 @@ impl StepOutput {
         endpoint: EndpointName,
         config: StepOutputConfig,
     ) -> Result<Self> {
-        let options = ProducerOptions::transactional(&*endpoint.name).compression(config.codec);
+        let options = ProducerOptions::transactional(&*endpoint.name)
+            .compression(config.codec)
+            .transaction_timeout(config.transaction_timeout);
         let mut store = EndpointStore::new(ottla, endpoint.clone());
         let mut fetcher = RangeFetcher::new(ottla, &config.topic);
         let mut producer = None;
@@ -159,6 +173,7 @@ impl StepOutput {
                     current: None,
                     producer,
                     options,
+                    transaction_timeout: config.transaction_timeout,
                     topic,
                     fetcher,
                     changes,
@@ -191,6 +206,7 @@ impl StepOutput {
     ///
     /// # Errors
     /// The write then does not count. After [`ErrorKind::Unavailable`] it may be stored: repeat it, or the whole step.
+    /// [`Error::refused_record`] has the index of a record that cannot be produced.
     pub async fn write(
         &mut self,
         records: impl IntoIterator<Item = Record>,
@@ -252,12 +268,14 @@ impl StepOutput {
             let receipt = self.written.judge(&mut current, records);
             if receipt.appended > 0 {
                 self.check_room(current.step)?;
-                self.check_topic().await?;
+                // A producer would create a deleted topic again.
+                let found = self.fetcher.topic(&self.topic.name, false).await;
+                self.check_topic(found)?;
                 let Some(producer) = self.producer.take() else {
                     self.restart_producer().await?;
                     continue;
                 };
-                match self.append(producer, current, &records[receipt.discarded..]).await {
+                match self.append(producer, current, records, receipt.discarded).await {
                     Ok(true) => {}
                     Ok(false) => continue,
                     // The producer may only have expired. The documents tell.
@@ -275,18 +293,33 @@ impl StepOutput {
         Err(failure)
     }
 
-    /// Stores records with the tally of their step, and keeps the producer if that succeeds. Returns false after a conflict.
+    /// Stores the records from `first` on with the tally of their step, and keeps the producer if that succeeds.
+    /// Returns false after a conflict.
     async fn append(
         &mut self,
         mut producer: Producer,
         current: CurrentStep,
         records: &[Record],
+        first: usize,
     ) -> Result<bool> {
         let change = self.store.change().put(&step_key(current.step), current.tally.encode());
-        let outcome = match producer.send(&self.topic.name, records.to_vec()).await {
-            Ok(_) => owned::commit(&mut producer, &change).await,
+        let began = Instant::now();
+        let sent = ranges::send_from(&mut producer, &self.topic.name, records, first).await;
+        let is_sent = sent.is_ok();
+        // Records are sent by name, which may have passed to another topic meanwhile.
+        let outcome = match sent.and_then(|topic| self.check_topic(Ok(topic))) {
+            Ok(()) => owned::commit(&mut producer, &change).await,
             Err(error) => Err(error),
         };
+        let pace = WritePace {
+            elapsed: began.elapsed(),
+            throttled: ranges::throttled(&producer),
+            is_sent,
+        };
+        if let Some(error) = outcome.as_ref().err().and_then(|error| self.blame_quota(error, pace))
+        {
+            return Err(error);
+        }
         match outcome {
             Ok(OwnedOutcome::Applied(version)) => {
                 self.store.version = version;
@@ -323,13 +356,41 @@ impl StepOutput {
         Ok(())
     }
 
-    /// A producer writes by name, and would create a deleted topic again.
-    async fn check_topic(&mut self) -> Result<()> {
-        let topic = self.fetcher.topic(&self.topic.name, false).await?;
-        if topic.id == self.topic.id {
-            return Ok(());
+    /// Fails unless the name still has the topic, or the alias, of the opening.
+    fn check_topic(&self, found: Result<RangeTopic>) -> Result<()> {
+        let RangeTopic { name, id, client_id, .. } = &self.topic;
+        let message = match found {
+            Ok(topic) if topic.client_id == *client_id => return Ok(()),
+            Err(error) if client_id == id || error.kind() != ErrorKind::NotFound => {
+                return Err(error);
+            }
+            Ok(topic) if client_id == id => recreated(&topic),
+            _ => format!("alias {name} {ALIAS_LOST}"),
+        };
+        Err(self.store.endpoint.error(ErrorKind::NotFound, message))
+    }
+
+    /// The error of a write that a quota has held up, since a repetition would fail as well.
+    fn blame_quota(&self, error: &Error, pace: WritePace) -> Option<Error> {
+        let WritePace { elapsed, throttled, is_sent } = pace;
+        let is_unanswered = error.kind() == ErrorKind::Unavailable;
+        let has_expired = elapsed >= self.transaction_timeout;
+        let is_late = is_unanswered || (has_expired && RENEWABLE.contains(&error.kind()));
+        if !is_late || throttled * THROTTLE_BLAME_FACTOR <= elapsed {
+            return None;
         }
-        Err(self.store.endpoint.error(ErrorKind::NotFound, recreated(&topic)))
+        let cause = format!(
+            "a quota such as producer_byte_rate has held the write up for {} s, and its transaction \
+             timeout is {} s",
+            elapsed.as_secs(),
+            self.transaction_timeout.as_secs_f64()
+        );
+        let remedy = "divide the step into smaller writes, or raise the quota or the timeouts";
+        let endpoint = &self.store.endpoint;
+        Some(match has_expired && !(is_sent && is_unanswered) {
+            true => endpoint.invalid(format_args!("{cause}; nothing is stored: {remedy}")),
+            false => endpoint.error(error.kind(), format_args!("{error}; {cause}: {remedy}")),
+        })
     }
 
     fn check_unexpired(&self, step: u64) -> Result<()> {
@@ -365,8 +426,8 @@ const RENEWABLE: [ErrorKind; 3] = [ErrorKind::Fenced, ErrorKind::Abort, ErrorKin
 
 fn recreated(topic: &RangeTopic) -> String {
     format!(
-        "topic {} was deleted and created again, so it lacks the written steps; delete the output \
-         to begin anew",
+        "topic {} was deleted and created again, or is an alias of another topic now, so it lacks \
+         the written steps; name the earlier topic, or delete the output to begin anew",
         topic.name
     )
 }

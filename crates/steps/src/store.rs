@@ -20,6 +20,10 @@ use crate::limits::STEP_NUMBER_MAX;
 pub(crate) const INPUT_KIND: &str = "step input";
 pub(crate) const OUTPUT_KIND: &str = "step output";
 
+/// The end of a message about an alias that an open endpoint has lost.
+pub(crate) const ALIAS_LOST: &str =
+    "was deleted or replaced: open the endpoint again, with a name of the same topic";
+
 /// The kind and the name of an endpoint. Its messages begin with them.
 #[derive(Clone, Debug)]
 pub(crate) struct EndpointName {
@@ -84,6 +88,17 @@ impl EndpointName {
         }
     }
 
+    /// Fails unless documents with the head belong to the endpoint of this epoch.
+    pub fn check_owner(&self, documents: &OwnedDocuments, epoch: u64) -> Result<()> {
+        let head = documents.get(HEAD_KEY).and_then(|value| EndpointHead::decode(value).ok());
+        let reason = match head {
+            Some(head) if head.epoch == epoch => return Ok(()),
+            Some(_) => "another endpoint of this name has opened, or a restore has undone this one",
+            None => "it was deleted",
+        };
+        Err(self.error(ErrorKind::Fenced, format_args!("it is fenced: {reason}")))
+    }
+
     pub fn decode<T: StepDocument>(&self, documents: &OwnedDocuments, key: &str) -> Result<T> {
         let value = documents.get(key).map_or(&[][..], |value| &value[..]);
         T::decode(value).map_err(|error| {
@@ -104,7 +119,7 @@ pub(crate) struct EndpointStore {
     /// The version that the next change expects.
     pub version: OwnedVersion,
     pub client: OwnedClient,
-    epoch: u64,
+    pub epoch: u64,
 }
 
 impl EndpointStore {
@@ -127,13 +142,8 @@ impl EndpointStore {
     /// The documents with a prefix that covers the head, if the endpoint still owns them. The caller adopts their version.
     pub async fn read_own(&mut self, prefix: &str) -> Result<OwnedDocuments> {
         let documents = self.client.read(&self.endpoint.name, prefix).await?;
-        let head = documents.get(HEAD_KEY).and_then(|value| EndpointHead::decode(value).ok());
-        let reason = match head {
-            Some(head) if head.epoch == self.epoch => return Ok(documents),
-            Some(_) => "another endpoint of this name has opened, or a restore has undone this one",
-            None => "it was deleted",
-        };
-        Err(self.endpoint.error(ErrorKind::Fenced, format_args!("it is fenced: {reason}")))
+        self.endpoint.check_owner(&documents, self.epoch)?;
+        Ok(documents)
     }
 
     /// A change without writes.

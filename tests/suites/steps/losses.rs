@@ -3,9 +3,8 @@
 use std::fs;
 
 use ottla::StepOutputConfig;
-use ottla_tests::ottla::Ottla as Server;
+use ottla_tests::process;
 use ottla_tests::wait::Wait;
-use ottla_tests::{Scratch, process};
 use tokio::process::Command;
 
 use super::*;
@@ -196,15 +195,19 @@ async fn endpoints_notice_that_the_cluster_has_returned_to_an_earlier_state() ->
     let factory = StepFactory::new(&ottla);
     let mut output = factory.output("output", StepOutputConfig::new(TOPIC)).await?;
     let input = factory.input(NAME, config()).await?;
+    let committing = factory.input("committing", config()).await?;
+    let empty = factory.input("empty", config()).await?;
     let earlier = scratch.path().join("earlier");
     server.stop().await?;
     let mut copy = Command::new("cp");
     copy.arg("-a").arg(server.data()).arg(&earlier);
     process::run(copy, SOON).await?;
     server.start().await?;
+    empty.commit(0).await?;
     output.start_step(0)?;
     output.write(numbered(0..2)).await?;
     input.commit(0).await?;
+    committing.commit(0).await?;
     server.kill().await?;
     fs::remove_dir_all(server.data())?;
     fs::rename(&earlier, server.data())?;
@@ -212,8 +215,12 @@ async fn endpoints_notice_that_the_cluster_has_returned_to_an_earlier_state() ->
 
     // Other records have the offsets of the step now.
     send(&ottla, numbered(7..10)).await?;
-    ensure!(expect_loss(&input, 0, "have changed").await?.is_empty());
-    drop(input.reader(1));
+    for stale in [&input, &empty] {
+        let mut seen = SeenEvents::default();
+        expect_error(stale.read(0, &mut seen).await, ErrorKind::Conflict, "was restored")?;
+        ensure!(seen.records.is_empty() && seen.signals.is_empty() && stale.steps().is_empty());
+    }
+    expect_error(committing.commit(0).await, ErrorKind::Conflict, "was restored")?;
     expect_error(input.commit(1).await, ErrorKind::Conflict, "the cluster was restored")?;
     expect_error(output.write(numbered(2..3)).await, ErrorKind::Conflict, "was restored")?;
     let input = factory.input(NAME, config()).await?;

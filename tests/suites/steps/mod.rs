@@ -1,5 +1,6 @@
 //! Durable steps: each row of the contract, the loss of records, and an engine that is killed.
 
+mod aliases;
 mod engine;
 mod input;
 mod losses;
@@ -14,6 +15,8 @@ use ottla::{
     ErrorKind, Options, Ottla, Record, Start, StepConsumer, StepFactory, StepInput,
     StepInputConfig, StoredRecord,
 };
+use ottla_tests::Scratch;
+use ottla_tests::ottla::Ottla as Server;
 use ottla_tests::wait::{SOON, within};
 
 const TOPIC: &str = "events";
@@ -25,6 +28,15 @@ async fn start(partitions: i32) -> Result<(Ottla, StepFactory)> {
     ottla.create_topic(TOPIC, partitions, &[]).await?;
     let factory = StepFactory::new(&ottla);
     Ok((ottla, factory))
+}
+
+/// The same in a process of its own, for commands.
+async fn start_process(scratch: &Scratch) -> Result<(Server, Ottla, StepFactory)> {
+    let server = Server::start_new(scratch).await?;
+    let ottla = ottla::connect(&server.bootstrap()).await?;
+    ottla.create_topic(TOPIC, 1, &[]).await?;
+    let factory = StepFactory::new(&ottla);
+    Ok((server, ottla, factory))
 }
 
 fn config() -> StepInputConfig {

@@ -163,3 +163,22 @@ async fn a_second_endpoint_of_a_name_fences_the_first_and_so_does_a_deletion() -
     ensure!(numbers(&committed(&ottla, TOPIC).await?) == [0, 1]);
     Ok(ottla.close().await?)
 }
+
+#[tokio::test]
+async fn a_waiting_read_ends_after_a_fence_or_a_deletion() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let (ottla, factory) = start(1).await?;
+    send(&ottla, numbered(0..1)).await?;
+    let mut feeding = factory.input(NAME, config()).await?.reader(0);
+    let mut full = factory.input("full", config().records_max(1)).await?.reader(0);
+    feeding.next_event().await?;
+    full.next_event().await?;
+    ensure!(full.next_event().await? == Some(StepEvent::Full));
+    factory.input(NAME, config()).await?;
+    factory.delete("full").await?;
+    let both = async { tokio::join!(feeding.next_event(), full.next_event()) };
+    let (fenced, deleted) = within("the end of both reads", SOON, both).await?;
+    expect_error(fenced, ErrorKind::Fenced, "another endpoint of this name has opened")?;
+    expect_error(deleted, ErrorKind::Fenced, "it was deleted")?;
+    Ok(ottla.close().await?)
+}

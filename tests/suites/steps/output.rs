@@ -165,3 +165,43 @@ async fn written_steps_that_never_expire_meet_a_bound() -> Result<()> {
     write(&mut output, BOUND..BOUND + 1, 1, &[]).await?;
     expect_stored(&ottla, 0..BOUND + 1).await
 }
+
+#[tokio::test]
+async fn a_refused_write_names_its_record_and_reports_none_as_stored() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let (ottla, factory) = start(1).await?;
+    let mut output = open(&factory).await?;
+    output.start_step(0)?;
+    write(&mut output, 0..1, 1, &[]).await?;
+    for refused in [
+        Record::new(vec![b'x'; 2_000_000]),
+        Record::new("x").with_timestamp(-5),
+        Record::new("x").with_partition(7),
+    ] {
+        // The index counts the discarded record.
+        output.start_step(0)?;
+        let failed = output.write(numbered(0..2).into_iter().chain([refused])).await;
+        let Err(error) = failed else { bail!("{failed:?}") };
+        ensure!(error.refused_record() == Some(2) && error.stored().is_empty(), "{error:?}");
+        ensure!(error.to_string().ends_with("change or remove record 2"), "{error}");
+    }
+    expect_stored(&ottla, 0..1).await
+}
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn a_write_that_a_quota_holds_beyond_its_timeout_asks_for_smaller_ones() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("steps-quota")?;
+    let (server, ottla, factory) = start_process(&scratch).await?;
+    let config = StepOutputConfig::new(TOPIC).transaction_timeout(Duration::from_secs(2));
+    let mut output = factory.output(NAME, config).await?;
+    server.ask_as_client("quota set --default user producer_byte_rate=200KiB").await?;
+    output.start_step(0)?;
+    let large = vec![Record::new(vec![b'x'; 900_000]); 12];
+    expect_error(output.write(large).await, ErrorKind::Invalid, "into smaller writes")?;
+    write(&mut output, 0..1, 1, &[]).await?;
+    ensure!(committed(&ottla, TOPIC).await?.len() == 1);
+    scratch.done();
+    Ok(())
+}

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use ottla_model::{BatchProducer, TimestampMs};
 use ottla_service::records::Partitioner;
 use ottla_wire::batch::Compression;
@@ -41,20 +43,27 @@ pub(super) struct PendingRecords {
 }
 
 impl PendingRecords {
-    /// `turn` chooses the partition of the records without a key.
+    /// The records before `first` are not sent. `turn` chooses the partition of the records without a key.
     pub fn new(
         topic: KnownTopic,
         records: Vec<Record>,
+        first: usize,
         turn: u32,
         now: TimestampMs,
     ) -> Result<Self> {
         let mut waiting: BTreeMap<i32, VecDeque<usize>> = BTreeMap::new();
-        for (place, record) in records.iter().enumerate() {
+        for (place, record) in records.iter().enumerate().skip(first) {
             if record.timestamp.is_some_and(|time| time < 0) {
-                return Err(Error::invalid(format!("record {place} has a negative timestamp")));
+                let message = format!("record {place} has a negative timestamp");
+                return Err(Error::invalid(message).with_refused_record(place));
             }
             let partition = match record.partition {
-                Some(index) => topic.checked_key(index)?.index,
+                Some(index) => {
+                    topic
+                        .checked_key(index)
+                        .map_err(|error| error.with_refused_record(place))?
+                        .index
+                }
                 None => Partitioner::Java.partition(record.key.as_deref(), topic.partitions, turn),
             };
             waiting.entry(partition).or_default().push_back(place);
@@ -98,9 +107,8 @@ impl PendingRecords {
             let bytes = compress(builder, codec)?.finish_stamped(stamp);
             if bytes.len() > RECORD_BYTES_MAX {
                 let place = places[0];
-                return Err(Error::invalid(format!(
-                    "record {place} has more than {RECORD_BYTES_MAX} bytes"
-                )));
+                let message = format!("record {place} has more than {RECORD_BYTES_MAX} bytes");
+                return Err(Error::invalid(message).with_refused_record(place));
             }
             request_bytes += bytes.len();
             batches.push(OutgoingBatch { partition, count, bytes });
@@ -121,6 +129,23 @@ impl PendingRecords {
         if places.is_empty() {
             self.waiting.remove(&partition);
         }
+    }
+
+    /// The place in the send of the record that a broker has refused in a batch, if its answer tells.
+    pub fn refused_in(
+        &self,
+        batch: &OutgoingBatch,
+        answer: &PartitionProduceResponse,
+    ) -> Option<usize> {
+        let is_of_record = matches!(
+            Kafka::try_from_code(answer.error_code)?,
+            Kafka::MessageTooLarge | Kafka::InvalidRecord | Kafka::InvalidTimestamp
+        );
+        let index = match answer.record_errors.first() {
+            Some(record) => usize::try_from(record.batch_index).ok()?,
+            None => (is_of_record && batch.count == 1).then_some(0)?,
+        };
+        self.waiting.get(&batch.partition.index)?.get(index).copied()
     }
 
     /// Makes later batches shorter than one that the topic has refused.

@@ -7,6 +7,7 @@ mod batches;
 mod transactions;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -45,6 +46,8 @@ pub struct Producer {
     is_in_transaction: bool,
     /// Chooses the partition of records without a key.
     sends: u32,
+    /// The pauses that quotas have asked for in the present transaction.
+    pub(crate) throttled: Duration,
     ottla: Ottla,
 }
 
@@ -72,6 +75,7 @@ impl Ottla {
             is_spoiled: false,
             is_in_transaction: false,
             sends: Random::system().u64() as u32,
+            throttled: Duration::ZERO,
             ottla: self.clone(),
         };
         self.instance().run(producer.renew_identity()).await?;
@@ -92,17 +96,38 @@ impl Producer {
     ) -> Result<Vec<Position>> {
         let records: Vec<Record> = records.into_iter().collect();
         let ottla = self.ottla.clone();
-        ottla.instance().run(self.store(topic, records)).await
+        ottla.instance().run(self.store(topic, records, 0)).await
     }
 
-    async fn store(&mut self, name: &str, records: Vec<Record>) -> Result<Vec<Position>> {
+    /// See [`crate::ranges::send_from`].
+    pub(crate) async fn send_from(
+        &mut self,
+        name: &str,
+        records: Vec<Record>,
+        first: usize,
+    ) -> Result<KnownTopic> {
+        let ottla = self.ottla.clone();
+        let send = async {
+            self.store(name, records, first).await?;
+            self.source.topic(name).await
+        };
+        ottla.instance().run(send).await
+    }
+
+    async fn store(
+        &mut self,
+        name: &str,
+        records: Vec<Record>,
+        first: usize,
+    ) -> Result<Vec<Position>> {
         self.check_transaction()?;
         if self.is_spoiled {
             self.renew_identity().await?;
         }
         let topic = self.find_topic(name, &records).await?;
         self.sends = self.sends.wrapping_add(1);
-        let mut pending = PendingRecords::new(topic, records, self.sends, Clock::system().now())?;
+        let mut pending =
+            PendingRecords::new(topic, records, first, self.sends, Clock::system().now())?;
         self.is_in_transaction |= self.options.transactional_id.is_some() && !pending.is_empty();
         // Until the end, in case this is cancelled.
         self.is_spoiled = true;
@@ -145,7 +170,7 @@ impl Producer {
             pending.next_batches(stamp_of, self.is_in_transaction, self.options.codec)?;
         let mut retries = Retries::new(self.ottla.instance().timeout);
         loop {
-            let error = match retries.bound(self.produce(&batches)).await {
+            let error = match retries.bound(self.produce(pending, &batches)).await {
                 Ok(outcomes) => self.settle(pending, &mut batches, outcomes),
                 Err(error) => Some(error),
             };
@@ -186,7 +211,11 @@ impl Producer {
         gravest
     }
 
-    async fn produce(&mut self, batches: &[OutgoingBatch]) -> Result<Vec<Result<i64>>> {
+    async fn produce(
+        &mut self,
+        pending: &PendingRecords,
+        batches: &[OutgoingBatch],
+    ) -> Result<Vec<Result<i64>>> {
         let partitions = batches.iter().map(|batch| {
             PartitionProduceData::default()
                 .with_index(batch.partition.index)
@@ -201,17 +230,20 @@ impl Producer {
             .with_timeout_ms(REQUEST_TIMEOUT_MS)
             .with_topic_data(vec![topic]);
         let response = self.source.link.call(PRODUCE_VERSION, &request).await?;
+        self.throttled += Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0));
         let answers = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let answers: BTreeMap<i32, _> = answers.map(|answer| (answer.index, answer)).collect();
         let outcome_of = |batch: &OutgoingBatch| {
             let answer = answers.get(&batch.partition.index).ok_or_else(incomplete)?;
             let of_record =
                 answer.record_errors.first().and_then(|one| one.batch_index_error_message.as_ref());
-            check(
-                &batch.partition,
-                answer.error_code,
-                of_record.or(answer.error_message.as_ref()),
-            )?;
+            let reason = of_record.or(answer.error_message.as_ref());
+            check(&batch.partition, answer.error_code, reason).map_err(|error| {
+                match pending.refused_in(batch, answer) {
+                    Some(place) => error.with_refused_record(place),
+                    None => error,
+                }
+            })?;
             Ok(answer.base_offset)
         };
         Ok(batches.iter().map(outcome_of).collect())
@@ -235,6 +267,7 @@ impl Producer {
     fn continue_as(&mut self, (id, epoch): (i64, i16)) {
         self.identity = ProducerIdAndEpoch { id: ProducerId(id), epoch: ProducerEpoch(epoch) };
         self.sequences.clear();
+        self.throttled = Duration::ZERO;
         self.is_spoiled = false;
         self.is_in_transaction = false;
     }

@@ -84,11 +84,9 @@ impl StepDocument for RangeTopic {
     }
 
     fn read(reader: &mut ByteReader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: reader.text("topic")?.into(),
-            id: read_topic_id(reader)?,
-            partitions: reader.narrow("partitions")?,
-        })
+        let name = reader.text("topic")?.into();
+        let id = read_topic_id(reader)?;
+        Ok(Self { name, id, client_id: id, partitions: reader.narrow("partitions")? })
     }
 }
 
@@ -108,6 +106,8 @@ impl StepDocument for RecordTally {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicStarts {
     pub name: Arc<str>,
+    /// The [id in requests](RangeTopic::client_id) of that name. It is not stored: each opening looks it up.
+    pub client_id: TopicId,
     /// The offset of each partition before the first unexpired step. Further partitions begin at 0.
     pub starts: Vec<i64>,
 }
@@ -131,7 +131,8 @@ impl StepDocument for InputTopics {
             let id = read_topic_id(reader)?;
             let name = reader.text("topic")?.into();
             let starts = (0..reader.count(1, "partitions")?).map(|_| reader.narrow("offset"));
-            topics.insert(id, TopicStarts { name, starts: starts.collect::<Result<_, _>>()? });
+            let starts = starts.collect::<Result<_, _>>()?;
+            topics.insert(id, TopicStarts { name, client_id: id, starts });
         }
         Ok(topics)
     }

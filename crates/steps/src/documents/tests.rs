@@ -26,9 +26,12 @@ fn check<T: StepDocument + Debug + PartialEq>(value: &T, golden: &str) {
 fn heads_topics_and_tallies_keep_their_bytes() {
     check(&EndpointHead { epoch: 9, steps: 300..302 }, "01 0000000000000009 ac02 02");
     check(&TALLY, "01 03 0102030405060708");
-    let topic = RangeTopic { name: "t".into(), id: TOPIC, partitions: 4 };
+    let topic = RangeTopic { name: "t".into(), id: TOPIC, client_id: TOPIC, partitions: 4 };
     check(&topic, &format!("01 0174 {TOPIC_HEX} 04"));
-    let topics = InputTopics::from([(TOPIC, TopicStarts { name: "t".into(), starts: vec![0, 7] })]);
+    let topics = InputTopics::from([(
+        TOPIC,
+        TopicStarts { name: "t".into(), client_id: TOPIC, starts: vec![0, 7] },
+    )]);
     check(&topics, &format!("01 01 {TOPIC_HEX} 0174 02 00 07"));
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_format::limits::DOCUMENT_OVERHEAD_BYTES;
 use ottla_library::owned::OwnedHold;
-use ottla_library::{Result, StoredRecord};
+use ottla_library::{Error, ErrorKind, Result, StoredRecord};
 use ottla_model::{Offset, PartitionId, PartitionIndex};
 
 use crate::documents::{InputTopics, RecordedStep, StepDocument, StepRun, step_key};
@@ -34,6 +34,8 @@ pub(super) struct StepLedger {
     recorded_bytes: usize,
     /// The steps before this one are known to be durable.
     pub durable_until: u64,
+    /// The fence or the restore that has ended this input. Only the [kept steps](Self::kept_steps) can still be read.
+    pub stale: Option<Error>,
     pub open: Arc<RecordedStep>,
     phase: StepPhase,
     has_reader: bool,
@@ -59,6 +61,7 @@ impl StepLedger {
             recorded: VecDeque::new(),
             recorded_bytes: 0,
             durable_until: 0,
+            stale: None,
             open: Arc::default(),
             phase: StepPhase::Feeding,
             has_reader: false,
@@ -76,6 +79,16 @@ impl StepLedger {
 
     pub fn steps(&self) -> Range<u64> {
         self.first..self.first + self.recorded.len() as u64
+    }
+
+    /// The steps without those that a restore may have undone.
+    pub fn kept_steps(&self) -> Range<u64> {
+        match &self.stale {
+            Some(error) if error.kind() == ErrorKind::Conflict => {
+                self.first..self.durable_until.max(self.first)
+            }
+            _ => self.steps(),
+        }
     }
 
     /// The content of a step so far, for a reader.
@@ -106,6 +119,9 @@ impl StepLedger {
     }
 
     pub fn check_reached(&self, step: u64) -> Result<()> {
+        if let Some(error) = self.stale.as_ref().filter(|_| step >= self.kept_steps().end) {
+            return Err(error.clone());
+        }
         let open = self.steps().end;
         if step <= open {
             return Ok(());
@@ -222,8 +238,8 @@ fn stored_bytes(endpoint: &EndpointName, step: &RecordedStep) -> usize {
 
 /// The holds that keep all records from these offsets on.
 pub(super) fn holds_of(topics: &InputTopics) -> Vec<OwnedHold> {
-    let holds = topics.iter().map(|(id, topic)| OwnedHold {
-        topic: *id,
+    let holds = topics.values().map(|topic| OwnedHold {
+        topic: topic.client_id,
         offsets: topic.starts.iter().copied().map(Offset).collect(),
     });
     holds.collect()

@@ -7,6 +7,7 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `opening` | compares the config with the stored topics, and takes the documents over |
+//! | `staleness` | notices a fence, a deletion or a restore without a change |
 //! | `reader` | the events of one step |
 //! | `replay`, `tail` | fetch the records of a step again; fetch new ones |
 //! | `ledger` | the steps in memory, without I/O |
@@ -15,6 +16,7 @@ mod ledger;
 mod opening;
 mod reader;
 mod replay;
+mod staleness;
 mod tail;
 
 use std::fmt;
@@ -64,6 +66,10 @@ struct SharedInput {
     changes: Vec<String>,
     /// The restores of the cluster before the opening.
     losses: u32,
+    /// That of `store`, for checks without its lock.
+    epoch: u64,
+    /// The connection of those checks.
+    checker: Mutex<OwnedClient>,
     ledger: watch::Sender<StepLedger>,
     /// Its holder alone changes the recorded steps of the ledger.
     store: Mutex<EndpointStore>,
@@ -103,8 +109,11 @@ impl StepInput {
     /// The step has the records that were fed. If nobody has begun to read it, it has those that the topics have now.
     ///
     /// # Errors
-    /// When the step is beyond the open one, too many steps are unexpired, or the input is fenced.
+    /// When the step is beyond the open one, too many steps are unexpired, the input is fenced, or the cluster was restored.
     pub async fn commit(&self, step: u64) -> Result<()> {
+        if step < self.recorded().end {
+            return self.confirm_step(step).await;
+        }
         if self.0.ledger.borrow().check_commit(step)? {
             Box::pin(self.fill_unread(step)).await?;
         }
@@ -113,8 +122,10 @@ impl StepInput {
     }
 
     /// The recorded, unexpired steps, which can be read without waiting. The end of the range is the open step.
+    ///
+    /// It sends no request. Once another call has noticed a restore, it has only the steps that were durable.
     pub fn steps(&self) -> Range<u64> {
-        self.0.ledger.borrow().steps()
+        self.0.ledger.borrow().kept_steps()
     }
 
     /// Forgets the steps before this one, and releases their records to retention and key compaction.
@@ -125,7 +136,7 @@ impl StepInput {
         let mut store = self.0.store.lock().await;
         for _ in 0..ATTEMPTS_MAX {
             self.0.ledger.borrow().check_reached(step)?;
-            let steps = self.steps();
+            let steps = self.recorded();
             if step <= steps.start {
                 return Ok(());
             }
@@ -146,13 +157,17 @@ impl StepInput {
         &self.0.changes
     }
 
+    fn recorded(&self) -> Range<u64> {
+        self.0.ledger.borrow().steps()
+    }
+
     /// Adds the records that the topics have now to the open step.
     async fn fill_unread(&self, step: u64) -> Result<()> {
         let topics = self.0.ledger.borrow().topics.clone();
         let mut ends = Vec::new();
         for (id, known) in topics {
             let mut fetcher = self.0.fetcher.lock().await;
-            let topic = tail::same_topic(&self.0.endpoint, &mut fetcher, id, &known.name).await?;
+            let topic = tail::same_topic(&self.0.endpoint, &mut fetcher, id, &known).await?;
             ends.extend(topic.partition_ids().zip(fetcher.offsets(&topic, Start::Latest).await?));
         }
         while self.0.ledger.borrow().is_short_of(step, &ends) {
@@ -171,7 +186,7 @@ impl StepInput {
     async fn record(&self, step: u64) -> Result<()> {
         let mut store = self.0.store.lock().await;
         for _ in 0..ATTEMPTS_MAX {
-            let steps = self.steps();
+            let steps = self.recorded();
             if step < steps.end {
                 return Ok(());
             }
@@ -202,7 +217,7 @@ impl StepInput {
             }
             let store = self.0.store.lock().await;
             let version = store.version;
-            let recorded_until = self.steps().end;
+            let recorded_until = self.recorded().end;
             drop(store);
             if archive.await_archive(&self.0.endpoint.name, version).await? {
                 self.0.ledger.send_modify(|ledger| ledger.durable_until = recorded_until);
@@ -215,7 +230,7 @@ impl StepInput {
 
     /// Learns the outcome of its own changes after a conflict.
     async fn catch_up(&self, store: &mut EndpointStore) -> Result<()> {
-        let documents = store.read_own(HEAD_KEY).await?;
+        let documents = self.noting(store.read_own(HEAD_KEY).await)?;
         let head: EndpointHead = self.0.endpoint.decode(&documents, HEAD_KEY)?;
         self.check_history(documents.version)?;
         self.adopt(head.steps)?;
@@ -227,14 +242,14 @@ impl StepInput {
     fn check_history(&self, version: OwnedVersion) -> Result<()> {
         match version.losses == self.0.losses {
             true => Ok(()),
-            false => Err(self.0.endpoint.restored()),
+            false => self.noting(Err(self.0.endpoint.restored())),
         }
     }
 
     fn adopt(&self, stored: Range<u64>) -> Result<()> {
         let mut adopted = Ok(());
         self.0.ledger.send_modify(|ledger| adopted = ledger.adopt(stored));
-        adopted
+        self.noting(adopted)
     }
 }
 

@@ -94,6 +94,8 @@ impl StepInput {
                 endpoint,
                 changes,
                 losses: store.version.losses,
+                epoch: store.epoch,
+                checker: Mutex::new(OwnedClient::new(ottla)),
                 ledger: watch::Sender::new(ledger),
                 store: Mutex::new(store),
                 archive: Mutex::new(OwnedClient::new(ottla)),
@@ -151,8 +153,9 @@ impl ConfigComparison<'_> {
     async fn remove(&mut self, id: TopicId, name: &str, wanted: &[RangeTopic]) -> Result<()> {
         if wanted.iter().any(|topic| &*topic.name == name) {
             return Err(self.endpoint.incompatible(format_args!(
-                "topic {name} was deleted and created again, so its offsets name other records; \
-                 delete the input, or open it once without that topic"
+                "topic {name} was deleted and created again, or is an alias of another topic now, so \
+                 its offsets name other records; name the earlier topic, delete the input, or open \
+                 it once without that topic"
             )));
         }
         let consequence = match self.stored.last_step_in(id) {
@@ -162,7 +165,9 @@ impl ConfigComparison<'_> {
                     "it lacks topic {name}, which step {last} has read; expire that step first"
                 )));
             }
-            Some(last) => format!("it is deleted, and steps up to {last} may fail to replay"),
+            Some(last) => {
+                format!("it or its alias is deleted, and steps up to {last} may fail to replay")
+            }
         };
         self.changes.push(format!("topic {name} is no longer read: {consequence}"));
         self.stored.topics.remove(&id);
@@ -178,8 +183,9 @@ impl ConfigComparison<'_> {
     }
 
     fn keep(&mut self, topic: RangeTopic) {
-        let RangeTopic { name, id, partitions } = topic;
+        let RangeTopic { name, id, client_id, partitions } = topic;
         let known = self.stored.topics.get_mut(&id).expect("the caller has looked");
+        known.client_id = client_id;
         if known.name != name {
             let before = std::mem::replace(&mut known.name, Arc::clone(&name));
             self.changes.push(format!("topic {before} is now named {name}: it is the same topic"));
@@ -202,7 +208,9 @@ impl ConfigComparison<'_> {
         }
         let name = topic.name;
         self.changes.push(format!("topic {name} is new: only later steps have its records"));
-        self.stored.topics.insert(topic.id, TopicStarts { name, starts });
+        self.stored
+            .topics
+            .insert(topic.id, TopicStarts { name, client_id: topic.client_id, starts });
         Ok(())
     }
 }

@@ -3,8 +3,9 @@
 //! A reader replays the runs that it has not seen, whether the step is recorded or open. Only a reader that has seen all
 //! of the open step adds new records to it. So any number of readers, at any time, see the same order.
 
-use ottla_library::ranges::until_closed;
-use ottla_library::{Result, StoredRecord};
+use std::pin::Pin;
+
+use ottla_library::{Error, Result, StoredRecord};
 
 use super::ledger::StepPhase;
 use super::replay::StepReplay;
@@ -70,12 +71,15 @@ pub struct StepReader {
     place: RunPlace,
     signalled: LastSignal,
     replay: StepReplay,
+    /// It outlives each wait for records, which would otherwise cancel every check.
+    stale: Pin<Box<dyn Future<Output = Error> + Send>>,
 }
 
 impl StepReader {
     pub(super) fn new(input: StepInput, step: u64) -> Self {
         let replay = StepReplay::new(step);
-        Self { input, step, place: RunPlace::default(), signalled: LastSignal::None, replay }
+        let stale = Box::pin(input.clone().until_stale());
+        Self { input, step, place: RunPlace::default(), signalled: LastSignal::None, replay, stale }
     }
 
     /// Waits for the next event, and returns `None` after the last. A call that fails or is cancelled skips none.
@@ -85,8 +89,14 @@ impl StepReader {
     pub async fn next_event(&mut self) -> Result<Option<StepEvent>> {
         match self.signalled {
             LastSignal::None | LastSignal::Full => loop {
-                if let Some(event) = Box::pin(self.advance()).await? {
-                    return Ok(Some(event));
+                match Box::pin(self.advance()).await {
+                    Ok(Some(event)) => return Ok(Some(event)),
+                    Ok(None) => {}
+                    Err(error) => {
+                        // The error may be the result of this future.
+                        self.stale = Box::pin(self.input.clone().until_stale());
+                        return Err(self.input.explain(error).await);
+                    }
                 }
             },
             LastSignal::End => {
@@ -120,10 +130,11 @@ impl StepReader {
             StepPhase::Full => tokio::select! {
                 biased;
                 () = self.until_change(phase) => {}
-                closed = until_closed(&self.input.0.ottla) => return Err(closed),
+                error = &mut self.stale => return Err(error),
             },
             StepPhase::Ended => self.input.record(self.step).await?,
             StepPhase::Recorded => {
+                self.input.confirm_step(self.step).await?;
                 self.signalled = LastSignal::End;
                 return Ok(Some(StepEvent::End));
             }
@@ -157,6 +168,7 @@ impl StepReader {
         let mut tail = tokio::select! {
             biased;
             () = self.until_change(StepPhase::Feeding) => return Ok(None),
+            error = &mut self.stale => return Err(error),
             tail = fetch => tail?,
         };
         let mut records = Vec::new();

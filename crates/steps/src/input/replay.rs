@@ -13,6 +13,7 @@ use crate::documents::StepRun;
 use crate::limits::{
     REPLAY_AHEAD_BYTES, REPLAY_PARTITIONS, REPLAY_SLACK_BYTES, STALLED_FETCHES_MAX,
 };
+use crate::store::ALIAS_LOST;
 use crate::tally::{RecordTally, fetched_bytes};
 
 /// Fetched records of one partition.
@@ -77,11 +78,15 @@ impl StepReplay {
         let mut tally = RecordTally::default();
         records.iter().for_each(|record| tally.add_read(record));
         if tally != run.tally {
-            let reason = format!(
-                "have changed ({count} records instead of the recorded {}), by key compaction, a \
-                 purge or a repair",
-                run.tally.count
-            );
+            let reason = match run.tally.count {
+                recorded if recorded == tally.count => {
+                    "have changed: they are other records than the recorded ones".to_owned()
+                }
+                recorded => format!(
+                    "have changed ({count} records instead of the recorded {recorded}), by key \
+                     compaction, a purge or a repair"
+                ),
+            };
             return Err(self.failure(input, run, ErrorKind::NotFound, &reason));
         }
         Ok(records)
@@ -95,7 +100,12 @@ impl StepReplay {
         }
         let plan = self.plan(input, runs);
         if plan.first().is_none_or(|first| first.range.partition != run.partition) {
-            return Err(self.failure(input, run, ErrorKind::NotFound, "are of a deleted topic"));
+            return Err(self.failure(
+                input,
+                run,
+                ErrorKind::NotFound,
+                "are of a topic that the input no longer reads",
+            ));
         }
         let bytes = plan.iter().map(|planned| planned.bytes).max().unwrap_or(0);
         let bytes = bytes.saturating_add(REPLAY_SLACK_BYTES) as usize;
@@ -111,6 +121,9 @@ impl StepReplay {
                 _ if range.partition != run.partition => continue,
                 FetchedRange::OutOfRange => {
                     "were deleted, by a trim, a purge, or retention after ottla.retention.hold.max.ms"
+                }
+                FetchedRange::TopicDeleted if range.client_id != range.partition.topic => {
+                    &format!("are out of reach, because that alias {ALIAS_LOST}")
                 }
                 FetchedRange::TopicDeleted => "were deleted with their topic",
             };
@@ -137,9 +150,12 @@ impl StepReplay {
             if let Some(topic) = ledger.topics.get(&run.partition.topic)
                 && plan.len() < REPLAY_PARTITIONS
             {
-                let topic = Arc::clone(&topic.name);
-                let offsets = start..run.offsets.end;
-                let range = RangeToFetch { topic, partition: run.partition, offsets };
+                let range = RangeToFetch {
+                    topic: Arc::clone(&topic.name),
+                    client_id: topic.client_id,
+                    partition: run.partition,
+                    offsets: start..run.offsets.end,
+                };
                 plan.push(ReplayRange { range, bytes: run.bytes });
             }
         }

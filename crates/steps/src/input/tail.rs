@@ -12,8 +12,9 @@ use ottla_model::{PartitionId, TopicId};
 
 use super::ledger::StepLedger;
 use crate::config::StepInputConfig;
+use crate::documents::{InputTopics, TopicStarts};
 use crate::limits::PARTITIONS_MAX;
-use crate::store::EndpointName;
+use crate::store::{ALIAS_LOST, EndpointName};
 
 type TailFetch = Pin<Box<dyn Future<Output = (TailCursor, Result<Vec<TailChunk>>)> + Send>>;
 
@@ -42,7 +43,7 @@ impl InputTail {
         let cursor = TailCursor {
             endpoint,
             fetcher: RangeFetcher::new(ottla, &config.topics[0]),
-            names: ledger.topics.iter().map(|(id, topic)| (*id, Arc::clone(&topic.name))).collect(),
+            topics: ledger.topics.clone(),
             positions: ledger.positions.clone(),
             last_served: None,
             skips_deleted: config.skips_deleted,
@@ -78,7 +79,7 @@ impl InputTail {
 struct TailCursor {
     endpoint: EndpointName,
     fetcher: RangeFetcher,
-    names: BTreeMap<TopicId, Arc<str>>,
+    topics: InputTopics,
     positions: BTreeMap<PartitionId, i64>,
     /// The next fetch begins behind this partition, so that a busy one starves none.
     last_served: Option<PartitionId>,
@@ -99,7 +100,8 @@ impl TailCursor {
             self.add_new_partitions().await?;
         }
         let ranges = self.positions.iter().map(|(partition, position)| RangeToFetch {
-            topic: Arc::clone(&self.names[&partition.topic]),
+            topic: Arc::clone(&self.topics[&partition.topic].name),
+            client_id: self.topics[&partition.topic].client_id,
             partition: *partition,
             offsets: *position..i64::MAX,
         });
@@ -119,7 +121,10 @@ impl TailCursor {
                     let next = self.pass_deleted(range).await?;
                     TailChunk { partition, records: VecDeque::new(), next }
                 }
-                FetchedRange::TopicDeleted => return Err(deleted(&self.endpoint, &range.topic)),
+                FetchedRange::TopicDeleted => {
+                    let known = &self.topics[&partition.topic];
+                    return Err(deleted(&self.endpoint, partition.topic, known));
+                }
             };
             chunks.push(chunk);
         }
@@ -132,8 +137,8 @@ impl TailCursor {
 
     async fn add_new_partitions(&mut self) -> Result<()> {
         let mut partitions = Vec::new();
-        for (id, name) in &self.names {
-            let topic = same_topic(&self.endpoint, &mut self.fetcher, *id, name).await?;
+        for (id, known) in &self.topics {
+            let topic = same_topic(&self.endpoint, &mut self.fetcher, *id, known).await?;
             partitions.extend(topic.partition_ids());
         }
         check_partitions(&self.endpoint, partitions.len())?;
@@ -145,9 +150,12 @@ impl TailCursor {
 
     /// The offset at which a partition continues that lacks its position.
     async fn pass_deleted(&mut self, range: &RangeToFetch) -> Result<i64> {
-        let RangeToFetch { topic: name, partition, offsets } = range;
-        let topic = same_topic(&self.endpoint, &mut self.fetcher, partition.topic, name).await?;
+        let RangeToFetch { topic: name, partition, offsets, .. } = range;
+        let known = &self.topics[&partition.topic];
+        let topic = same_topic(&self.endpoint, &mut self.fetcher, partition.topic, known).await?;
         let starts = self.fetcher.offsets(&topic, Start::Earliest).await?;
+        // Offsets are found by name, which may have passed to another topic meanwhile.
+        same_topic(&self.endpoint, &mut self.fetcher, partition.topic, known).await?;
         let start = starts.get(partition.index.0 as usize).copied().unwrap_or(0);
         let place = format!("topic {name}, partition {}", partition.index.0);
         let position = offsets.start;
@@ -172,17 +180,21 @@ pub(super) async fn same_topic(
     endpoint: &EndpointName,
     fetcher: &mut RangeFetcher,
     id: TopicId,
-    name: &str,
+    known: &TopicStarts,
 ) -> Result<RangeTopic> {
-    match fetcher.topic(name, false).await {
-        Ok(topic) if topic.id == id => Ok(topic),
+    match fetcher.topic(&known.name, false).await {
+        Ok(topic) if topic.client_id == known.client_id => Ok(topic),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Err(deleted(endpoint, name)),
+        _ => Err(deleted(endpoint, id, known)),
     }
 }
 
-fn deleted(endpoint: &EndpointName, topic: &str) -> Error {
-    let message = format!("topic {topic} was deleted; a new one of that name lacks its records");
+fn deleted(endpoint: &EndpointName, id: TopicId, known: &TopicStarts) -> Error {
+    let name = &known.name;
+    let message = match known.client_id == id {
+        true => format!("topic {name} was deleted; a new one of that name lacks its records"),
+        false => format!("alias {name} {ALIAS_LOST}"),
+    };
     endpoint.error(ErrorKind::NotFound, message)
 }
 
