@@ -1,5 +1,6 @@
 """Durable steps and ordered appends in the Python package."""
 
+import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -89,7 +90,7 @@ def test_an_exception_of_the_consumer_loses_no_record(ottla_broker):
 
 
 def test_an_output_discards_appends_and_warns(ottla_broker):
-    output = ottla_broker.step_output("engine", "out", compression="lz4")
+    output = ottla_broker.step_output("engine", "out", compression="lz4", transaction_timeout=90)
     for step, values in enumerate(["ab", "c"]):
         output.start_step(step)
         assert output.write(records(*values)) == ottla.StepReceipt(len(values), 0, ())
@@ -100,6 +101,9 @@ def test_an_output_discards_appends_and_warns(ottla_broker):
     with pytest.warns(ottla.StepWarning, match="step 0 has fewer records"):
         output.start_step(1)
     assert output.write(records("c", "d")) == ottla.StepReceipt(1, 1, ())
+    with pytest.raises(ottla.InvalidError) as refusal:
+        output.write(records("e", random.Random(0).randbytes(2_000_000)))
+    assert (refusal.value.refused_record, refusal.value.stored) == (1, [])
     output.flush()
     output.expire_step(1)
     with pytest.raises(ottla.NotFoundError):
@@ -128,11 +132,17 @@ def test_a_source_stores_each_position_once(ottla_broker):
 
     assert ottla_broker.source_position("table") is None
     source = ottla_broker.open_source("table")
+    assert source.position() is None
     assert source.append_if(None, at(0, 5)) == ottla.AppendReceipt(2, 0, 5)
     assert source.append(at(5, 7)) == ottla.AppendReceipt(1, 1, 7)
-    with pytest.raises(ottla.ConflictError):
+    with pytest.raises(ottla.ConflictError) as conflict:
         source.append_if(5, at(8))
-    assert ottla_broker.source_position("table") == 7
+    assert (conflict.value.position, conflict.value.refused_record) == (7, None)
+    with pytest.raises(ottla.InvalidError) as refusal:
+        source.append(at(9, 8))
+    assert refusal.value.refused_record == 1
+    assert ottla_broker.source_position("table") == source.position() == 7
+    assert source.advance(20) == ottla_broker.archived_source_position("table") == 20
     reader = ottla_broker.reader("rows")
     assert [next(reader).value for _ in range(3)] == [b"0", b"5", b"7"]
     ottla_broker.delete_source("table")

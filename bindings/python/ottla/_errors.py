@@ -12,6 +12,8 @@ class OttlaError(Exception):
     """Kafka's error code, if a broker has sent one."""
     stored: Sequence[Position | None] = ()
     """After a failed send, the position of each record that is known to be stored. It may be empty if none is."""
+    refused_record: int | None = None
+    """The index of the record that cannot be produced, if one is at fault. An append or a step's write has then stored nothing."""
 
 
 class InvalidError(OttlaError, ValueError):
@@ -52,6 +54,9 @@ class ClosedError(OttlaError):
 
 class ConflictError(OttlaError):
     """A source has another position, or a restore has moved it or a step endpoint back."""
+
+    position: int | None = None
+    """After an append, the position that the source has."""
 
 
 BY_CODE: dict[int, type[OttlaError]] = {

@@ -132,6 +132,10 @@ class Ottla(Handle):
         """The last position of a source, if it has one. This fences nobody."""
         return native.call("source_position", read_position, self._handle, text(name))
 
+    def archived_source_position(self, name: str) -> int | None:
+        """The same, once a restore would keep that position."""
+        return native.call("archived_source_position", read_position, self._handle, text(name))
+
     def delete_source(self, name: str) -> None:
         """Deletes a source with its position."""
         self._run("delete_source", text(name))
@@ -153,9 +157,17 @@ class Ottla(Handle):
         options = c_options(begin, {"records_max": records_max, "skip_deleted": skip_deleted})
         return self._child(StepInput, "step_input", text(name), c_texts(names(topics)), options)
 
-    def step_output(self, name: str, topic: str, *, compression: Compression | None = None) -> StepOutput:
+    def step_output(
+        self,
+        name: str,
+        topic: str,
+        *,
+        compression: Compression | None = None,
+        transaction_timeout: float | None = None,
+    ) -> StepOutput:
         """Opens an output of durable steps, as step_input opens an input."""
-        return self._child(StepOutput, "step_output", text(name), text(topic), c_options({"compression": compression}))
+        options = c_options({"compression": compression, "transaction_timeout_ms": milliseconds(transaction_timeout)})
+        return self._child(StepOutput, "step_output", text(name), text(topic), options)
 
     def step_endpoints(self) -> list[str]:
         """The names of all step inputs and outputs, whether they are open or not."""

@@ -68,6 +68,7 @@ class CResult(Structure):
         ("discarded", c_int64),
         ("position", c_int64),
         ("notes", POINTER(c_char_p)),
+        ("refused_record", c_int64),
     )
 
 
@@ -119,6 +120,7 @@ def unread(handle: Argument, polled: CResult) -> None:
 def error_of(result: CResult) -> OttlaError:
     error = BY_CODE.get(result.error, OttlaError)(result.message.decode())
     error.kafka_code = result.kafka_code or None
+    error.refused_record = None if result.refused_record < 0 else result.refused_record
     error.stored = [position if position.offset >= 0 else None for position in positions(result)]
     return error
 

@@ -1,10 +1,11 @@
 """Ordered appends, with numbers as positions."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from . import _native as native
+from ._errors import ConflictError
 from ._handles import Handle
 from ._values import Record
 
@@ -12,7 +13,7 @@ NO_POSITION = -1
 
 
 class SourceRecord(NamedTuple):
-    """A record with the source's own position for it, from 0 on."""
+    """A record with the source's own position for it, from 0 to 2**63 - 1."""
 
     position: int
     topic: str
@@ -39,6 +40,14 @@ def read_receipt(result: native.CResult) -> AppendReceipt:
 class OrderedSource(Handle):
     """Stores each of its positions once, atomically with the record."""
 
+    def position(self) -> int | None:
+        """The position to continue behind, as of the opening or the last append. None before the first."""
+        return native.call("position", read_position, self._handle)
+
+    def advance(self, position: int) -> int | None:
+        """Raises the position without records, and returns it. A position that the source has changes nothing."""
+        return self._change("advance", read_position, native.int64(position))
+
     def append(self, records: Iterable[SourceRecord]) -> AppendReceipt:
         """Stores the records above the source's position, all or none."""
         return self._append(records, None)
@@ -54,4 +63,11 @@ class OrderedSource(Handle):
             given.items[-1].topic = given.c_bytes(native.text(topic))
             given.items[-1].offset = native.int64(position)
         options = native.c_options({"expected": expected})
-        return native.call("append", read_receipt, self._handle, given.array(), len(given.items), options)
+        return self._change("append", read_receipt, given.array(), len(given.items), options)
+
+    def _change(self, name: str, read: Callable[[native.CResult], native.T], *arguments: native.Argument) -> native.T:
+        try:
+            return native.call(name, read, self._handle, *arguments)
+        except ConflictError as error:
+            error.position = self.position()
+            raise

@@ -110,6 +110,7 @@ typedef struct {
     int64_t discarded;        /* The records that were not. */
     int64_t position;         /* -1 for a source without one. */
     const char *const *notes; /* A list of texts. */
+    int64_t refused_record;   /* After an error, the index of the record that cannot be produced. Otherwise -1. */
 } ottla_result;
 
 const char *ottla_version(void);
@@ -179,19 +180,27 @@ ottla_call ottla_rewind(ottla_handle consumer);
 /* Gives a verdict on records of a share consumer, of which only topic, partition and offset are read. */
 ottla_call ottla_acknowledge(ottla_handle share_consumer, const ottla_record *records, int64_t count, int64_t verdict);
 
-/* Opens a source of ordered appends, and fences its predecessor. Positions are numbers from 0 on. */
+/* Opens a source of ordered appends, and fences its predecessor. Positions are numbers from 0 to INT64_MAX. */
 ottla_call ottla_open_source(ottla_handle instance, const char *name);
 
 /* The result has the position of a source. This fences nobody. */
 ottla_call ottla_source_position(ottla_handle instance, const char *name);
+/* The same, once a restore would keep that position. */
+ottla_call ottla_archived_source_position(ottla_handle instance, const char *name);
 ottla_call ottla_delete_source(ottla_handle instance, const char *name);
+
+/* The result has the position of an open source, as of its opening or its last append, be that a failed one. */
+ottla_call ottla_position(ottla_handle source);
+
+/* Raises the position without records. The result has the position. */
+ottla_call ottla_advance(ottla_handle source, int64_t position);
 
 /* Stores the records above the source's position, all or none. Each has its topic, and its position as its offset.
  * Option: expected=POSITION, or -1 for none. The result has appended, discarded and position. */
 ottla_call ottla_append(ottla_handle source, const ottla_record *records, int64_t count, const char *const *options);
 
 /* Opens an endpoint of durable steps, and fences its predecessor. Options of an input: one of start, offset and time, as for a
- * reader; first_step=N; records_max=N; skip_deleted=true. Of an output: compression. */
+ * reader; first_step=N; records_max=N; skip_deleted=true. Of an output: compression; transaction_timeout_ms=N. */
 ottla_call ottla_step_input(ottla_handle instance, const char *name, const char *const *topics, const char *const *options);
 ottla_call ottla_step_output(ottla_handle instance, const char *name, const char *topic, const char *const *options);
 

@@ -141,7 +141,11 @@ pub fn of_step_input(topics: Vec<String>, texts: CTexts) -> Result<StepInputConf
 pub fn of_step_output(topic: String, texts: CTexts) -> Result<StepOutputConfig> {
     let mut given = GivenOptions::of(texts)?;
     let codec = given.codec()?;
-    given.finish(StepOutputConfig::new(topic).compression(codec))
+    let mut config = StepOutputConfig::new(topic).compression(codec);
+    if let Some(timeout) = given.time("transaction_timeout_ms")? {
+        config = config.transaction_timeout(timeout);
+    }
+    given.finish(config)
 }
 
 /// The position on which an append is conditional, if it is: -1 for a source without one.

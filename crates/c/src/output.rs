@@ -71,6 +71,7 @@ pub struct CResult {
     discarded: i64,
     position: i64,
     notes: *const *const c_char,
+    refused_record: i64,
 }
 
 // SAFETY: nothing is written through its pointers.
@@ -97,6 +98,7 @@ impl CResult {
         discarded: 0,
         position: 0,
         notes: null(),
+        refused_record: -1,
     };
 
     const fn closed(message: &'static CStr) -> Self {
@@ -221,6 +223,8 @@ impl OwnedResult {
                 result.view.error = code_of(error.kind());
                 result.view.kafka_code = error.kafka_code().unwrap_or(0).into();
                 result.view.message = result.keep(&error.to_string());
+                result.view.refused_record =
+                    error.refused_record().map_or(-1, |index| index as i64);
                 result.records =
                     error.stored().iter().map(|one| CRecord::at(one.as_ref())).collect();
             }

@@ -22,6 +22,10 @@ fn number_of(position: Option<&SourcePosition>) -> Result<i64> {
     number.ok_or_else(|| invalid(format!("the position {position} is no number of 63 bits")))
 }
 
+fn report_of(position: Option<&SourcePosition>) -> Result<CallValue> {
+    Ok(CallValue::Report(CallReport { position: number_of(position)?, ..CallReport::default() }))
+}
+
 #[unsafe(no_mangle)]
 extern "C" fn ottla_open_source(instance: u64, name: CText) -> u64 {
     start(|table| {
@@ -39,10 +43,37 @@ extern "C" fn ottla_source_position(instance: u64, name: CText) -> u64 {
     start(|table| {
         let instance = table.instance(instance)?;
         let name = name.read("the name")?;
-        Ok(async move {
-            let position = number_of(instance.source_position(&name).await?.as_ref())?;
-            Ok(CallValue::Report(CallReport { position, ..CallReport::default() }))
-        })
+        Ok(async move { report_of(instance.source_position(&name).await?.as_ref()) })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ottla_archived_source_position(instance: u64, name: CText) -> u64 {
+    start(|table| {
+        let instance = table.instance(instance)?;
+        let name = name.read("the name")?;
+        Ok(async move { report_of(instance.archived_source_position(&name).await?.as_ref()) })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ottla_position(source: u64) -> u64 {
+    start(|table| {
+        let HandleTarget::Source(source) = table.target(source)? else {
+            return Err(wrong_handle("a source"));
+        };
+        Ok(async move { report_of(source.lock().await.position()) })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn ottla_advance(source: u64, position: i64) -> u64 {
+    start(|table| {
+        let HandleTarget::Source(source) = table.target(source)? else {
+            return Err(wrong_handle("a source"));
+        };
+        let position = position_of(position)?;
+        Ok(async move { report_of(source.lock().await.advance(position).await?.position.as_ref()) })
     })
 }
 
