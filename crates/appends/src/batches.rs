@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence, TimestampMs};
+use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence, TimestampMs, TopicId};
 use ottla_service::records::Partitioner;
 use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
 use ottla_wire::fetched::FetchedRecord;
@@ -29,32 +29,31 @@ struct PartitionBacklog {
 pub(crate) struct UnsentRecords<'a> {
     records: &'a [PositionedRecord<'a>],
     backlogs: BTreeMap<(&'a str, i32), PartitionBacklog>,
+    /// The name under which each partition is written. Records under two names of a topic would have no order.
+    names: BTreeMap<(TopicId, i32), &'a str>,
     now: TimestampMs,
 }
 
 impl<'a> UnsentRecords<'a> {
     pub fn new(records: &'a [PositionedRecord<'a>], now: TimestampMs) -> Self {
-        Self { records, backlogs: BTreeMap::new(), now }
+        Self { records, backlogs: BTreeMap::new(), names: BTreeMap::new(), now }
     }
 
-    /// Adds the records of one topic. `turn` chooses the partition of those without a key.
+    /// Adds the next record. `turn` chooses the partition of those without a key.
     pub fn add(
         &mut self,
+        index: usize,
         topic: WritableTopic,
-        indexes: &[usize],
         turn: u32,
     ) -> Result<(), BrokenRecord> {
+        let record = &self.records[index];
+        let by_key = || Partitioner::Java.partition(record.key, topic.partitions, turn);
+        let partition = record.partition.unwrap_or_else(by_key);
+        check(record, partition, topic).map_err(|refusal| BrokenRecord { index, refusal })?;
+        let name = *self.names.entry((topic.id, partition)).or_insert(record.topic);
         let batch_bytes_max = BATCH_BYTES.min(topic.batch_bytes_max.unwrap_or(usize::MAX));
-        for &index in indexes {
-            let record = &self.records[index];
-            let by_key = || Partitioner::Java.partition(record.key, topic.partitions, turn);
-            let partition = record.partition.unwrap_or_else(by_key);
-            check(record, partition, topic).map_err(|refusal| BrokenRecord { index, refusal })?;
-            let empty =
-                || PartitionBacklog { indexes: VecDeque::new(), sequence: 0, batch_bytes_max };
-            let backlog = self.backlogs.entry((record.topic, partition)).or_insert_with(empty);
-            backlog.indexes.push_back(index);
-        }
+        let empty = || PartitionBacklog { indexes: VecDeque::new(), sequence: 0, batch_bytes_max };
+        self.backlogs.entry((name, partition)).or_insert_with(empty).indexes.push_back(index);
         Ok(())
     }
 
@@ -108,7 +107,14 @@ impl<'a> UnsentRecords<'a> {
             stamp.max_time = stamp.max_time.max(time);
             count += 1;
         }
-        TransactionalBatch { topic, partition, count, bytes: builder.finish_stamped(stamp) }
+        let indexes = backlog.indexes.iter().take(count).copied().collect();
+        TransactionalBatch {
+            topic,
+            partition,
+            count,
+            indexes,
+            bytes: builder.finish_stamped(stamp),
+        }
     }
 
     pub fn note_stored(&mut self, batch: &TransactionalBatch<'a>) {

@@ -1,7 +1,7 @@
 //! The document of a source. `docs/formats/sources.md` describes it.
 //!
 //! ```text
-//! 1 | epoch, 8 bytes | id of the last append, 8 bytes | position | note
+//! 1 | epoch, 8 bytes | id of the last append, 8 bytes | kind of the position, 1 byte | position | note
 //! ```
 //!
 //! Numbers are little-endian. The position and the note each follow their length, a varint.
@@ -51,6 +51,7 @@ impl SourceDocument {
         let mut bytes = vec![VERSION];
         bytes.extend(self.epoch.to_le_bytes());
         bytes.extend(self.append_id.to_le_bytes());
+        bytes.push(self.position.as_ref().map_or(0, |position| position.kind() as u8));
         put_bytes(&mut bytes, self.position.as_ref().map_or(&[], SourcePosition::as_bytes));
         put_bytes(&mut bytes, &self.note);
         bytes.into()
@@ -64,9 +65,10 @@ impl SourceDocument {
         reader.u8("version").ok().filter(|version| *version == VERSION)?;
         let epoch = reader.u64("epoch").ok()?;
         let append_id = reader.u64("append").ok()?;
+        let kind = reader.u8("kind").ok()?;
         let position = match reader.bytes("position").ok()? {
-            [] => None,
-            bytes => Some(SourcePosition::from_bytes(bytes)?),
+            [] if kind == 0 => None,
+            bytes => Some(SourcePosition::of_stored(kind, bytes)?),
         };
         let note = Bytes::copy_from_slice(reader.bytes("note").ok()?);
         reader.finish("source").ok()?;
@@ -115,7 +117,7 @@ mod tests {
 
     /// Version 1. These bytes never change.
     const GOLDEN: &[u8] =
-        b"\x01\x02\x01\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\x01\x07\x02db";
+        b"\x01\x02\x01\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x01\x08\0\0\0\0\0\0\x01\x07\x02db";
 
     #[test]
     fn version_1_keeps_its_bytes() {
@@ -125,6 +127,15 @@ mod tests {
         assert_eq!(SourceDocument::decode(GOLDEN), Ok(document));
         let new = SourceDocument::default();
         assert_eq!(SourceDocument::decode(&new.encode()), Ok(new));
+    }
+
+    #[test]
+    fn a_position_keeps_its_kind() {
+        for text in ["7", "7:2", "0x0000000000000007"] {
+            let document = SourceDocument { position: text.parse().ok(), ..Default::default() };
+            let read = SourceDocument::decode(&document.encode()).unwrap();
+            assert_eq!(read.position.unwrap().to_string(), text);
+        }
     }
 
     #[test]

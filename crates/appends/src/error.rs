@@ -1,6 +1,7 @@
 //! The failures of a source's operations.
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::limits::RECORD_BYTES_MAX;
 use crate::position::SourcePosition;
@@ -34,12 +35,23 @@ pub enum SourceRefusal {
     Missing,
     /// The source has lost a change that this writer has seen. It has this position now.
     MovedBack(Option<SourcePosition>),
+    /// The source has not reached the writer's epoch. It has this position.
+    UnknownEpoch(Option<SourcePosition>),
     /// The condition of an append fails: the source has this position.
     Unexpected(Option<SourcePosition>),
     /// A conditional append has lost its response, and another writer has passed it.
     Undecided,
     /// A new position follows this higher one.
     OutOfOrder(SourcePosition),
+    /// A position cannot be compared with the others.
+    MixedPositions {
+        /// That position.
+        found: SourcePosition,
+        /// That of the source, or the first one of the append.
+        other: SourcePosition,
+    },
+    /// A quota keeps the append from ending within this time.
+    Throttled(Duration),
     /// The topic of a record has only so many partitions.
     UnknownPartition(i32),
     /// A record has a negative timestamp.
@@ -86,6 +98,22 @@ impl fmt::Display for SourceRefusal {
                 f,
                 "it has gone back to {}, as after a restore; open it again and continue from there",
                 shown(position)
+            ),
+            Self::UnknownEpoch(_) => f.write_str(
+                "no opening has returned this epoch, or a restore has lost that opening; open it, and use the new epoch",
+            ),
+            Self::MixedPositions { found, other } => write!(
+                f,
+                "{} cannot be compared with {}; use one kind of position for a source",
+                found.described(),
+                other.described()
+            ),
+            Self::Throttled(budget) => write!(
+                f,
+                "a produce quota delays the append beyond the {} s that its time-out and that of its \
+                 transaction allow; nothing is stored. Send smaller appends, or raise the quota \
+                 (`ottla quota list`) or the namespace's limit produce.bytes.per.second",
+                budget.as_secs()
             ),
             Self::Unexpected(position) => {
                 write!(f, "it has {}, not the expected one; nothing is stored", shown(position))

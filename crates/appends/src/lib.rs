@@ -16,7 +16,7 @@
 //! | --- | --- |
 //! | `service_port` | the port of code in a broker's process |
 //! | `writer` | epochs, transactions and recovery |
-//! | `batches`, `retries` | the batches of a transaction; the pauses between attempts |
+//! | `batches`, `pace`, `retries` | the batches of a transaction; its pauses for quotas; the pauses between attempts |
 //! | `port` | the requests to a cluster |
 //! | `request` | an append, and the choice of its new records |
 //! | `document`, `position` | the stored state |
@@ -27,6 +27,7 @@ mod batches;
 mod document;
 mod error;
 pub mod limits;
+mod pace;
 mod port;
 mod position;
 mod request;
@@ -37,8 +38,8 @@ mod writer;
 pub use document::{SOURCE_KEY, SOURCE_KIND, SourceSummary, listed_summary, read_summary};
 pub use error::{SourceCause, SourceError, SourceRefusal};
 pub use port::{
-    CommittedAppend, PortFailure, PortReaction, PortResult, SourcePort, TransactionalBatch,
-    WritableTopic,
+    CommittedAppend, ID_LIMIT_ADVICE, PortFailure, PortReaction, PortResult, SourcePort,
+    TransactionalBatch, WritableTopic,
 };
 pub use position::SourcePosition;
 pub use request::{AppendCondition, AppendReceipt, OrderedAppend, PositionedRecord};

@@ -20,6 +20,12 @@ pub const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The longest pause. Writers that abort each other's transactions need a gap in which one can upload and commit.
 pub const PAUSE_MAX: Duration = Duration::from_secs(2);
 
+/// The end of a transaction's time that is kept for its commit.
+pub const COMMIT_RESERVE: Duration = Duration::from_secs(5);
+
+/// A quota is the cause of a late transaction if its pauses have a quarter of the time. An outage can follow shorter ones.
+pub const THROTTLED_SHARE: u32 = 4;
+
 /// The bytes of batches that a writer within a broker has in flight, unless one has more.
 pub const SERVICE_ROUND_BYTES: usize = 2 << 20;
 

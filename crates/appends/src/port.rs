@@ -1,9 +1,15 @@
 //! The requests that a writer makes of a cluster.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_format::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
-use ottla_model::{ProducerIdAndEpoch, TimestampMs};
+use ottla_model::{ProducerIdAndEpoch, TimestampMs, TopicId};
+
+/// The cause of a producer's refusal by a limit. Kafka's protocol has no text for it.
+pub const ID_LIMIT_ADVICE: &str = "the namespace is at its limit transactional.ids, open.transactions or \
+     metadata.percent, or the cluster has no room for ids; see `ottla namespace describe` and `ottla doctor`";
 
 /// The next step after a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +41,8 @@ pub type PortResult<T, E> = Result<T, PortFailure<E>>;
 /// The facts of a topic that its batches depend on.
 #[derive(Clone, Copy, Debug)]
 pub struct WritableTopic {
+    /// The same for the topic and its aliases.
+    pub id: TopicId,
     /// The number of its partitions.
     pub partitions: i32,
     /// Its `max.message.bytes`, if that is known.
@@ -50,6 +58,8 @@ pub struct TransactionalBatch<'a> {
     pub partition: i32,
     /// The number of records.
     pub count: usize,
+    /// Their indexes in the append.
+    pub indexes: Vec<usize>,
     /// The batch, with its producer and its sequence.
     pub bytes: Bytes,
 }
@@ -71,6 +81,9 @@ pub trait SourcePort: Send {
 
     /// The bytes of batches in one call of [`Self::produce`], unless the last has more.
     const ROUND_BYTES: usize;
+
+    /// The time-out of its transactions.
+    const TRANSACTION_TIMEOUT: Duration;
 
     /// The time of the wall clock, for timestamps and epochs.
     fn now(&self) -> TimestampMs;
@@ -97,6 +110,9 @@ pub trait SourcePort: Send {
         &mut self,
         batches: &[TransactionalBatch<'_>],
     ) -> PortResult<Vec<PortResult<(), Self::Error>>, Self::Error>;
+
+    /// The pause that quotas ask for after the last call of [`Self::produce`].
+    fn quota_pause(&self) -> Duration;
 
     /// Commits the transaction with a change, both or neither. `None` is a conflict. After a failure, the outcome is unknown.
     async fn commit(

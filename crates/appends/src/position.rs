@@ -5,44 +5,80 @@ use std::str::FromStr;
 
 use crate::limits::POSITION_BYTES_MAX;
 
-/// The place of a record in its source: 1 to 256 bytes, which are compared as in a dictionary.
+/// The kinds of positions. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum PositionKind {
+    Number = 1,
+    Pair = 2,
+    Bytes = 3,
+}
+
+/// The place of a record in its source: a number, a pair of numbers, or 1 to 256 bytes. A source has one of these kinds.
 ///
-/// A number is its eight bytes, the highest first, and a pair is two numbers. Their texts are `7` and `7:2`. The text of
-/// other bytes is `0x` and their hexadecimal digits.
+/// Bytes are compared as in a dictionary. The texts are `7`, `7:2`, and `0x` with hexadecimal digits.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SourcePosition(Box<[u8]>);
+pub struct SourcePosition {
+    kind: PositionKind,
+    bytes: Box<[u8]>,
+}
 
 impl SourcePosition {
     /// A number, such as a line or an offset.
     pub fn number(number: u64) -> Self {
-        Self(number.to_be_bytes().into())
+        Self { kind: PositionKind::Number, bytes: number.to_be_bytes().into() }
     }
 
     /// A pair, such as a commit and a row in it. The first number decides.
     pub fn pair(first: u64, second: u64) -> Self {
         let both = u128::from(first) << 64 | u128::from(second);
-        Self(both.to_be_bytes().into())
+        Self { kind: PositionKind::Pair, bytes: both.to_be_bytes().into() }
     }
 
     /// Any bytes. `None` unless there are 1 to 256.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        (1..=POSITION_BYTES_MAX).contains(&bytes.len()).then(|| Self(bytes.into()))
+        let fits = (1..=POSITION_BYTES_MAX).contains(&bytes.len());
+        fits.then(|| Self { kind: PositionKind::Bytes, bytes: bytes.into() })
     }
 
-    /// The number, if it has eight bytes.
+    /// The number, if it is one.
     pub fn as_number(&self) -> Option<u64> {
-        self.as_bytes().try_into().ok().map(u64::from_be_bytes)
+        let bytes = self.as_bytes().try_into().ok()?;
+        (self.kind == PositionKind::Number).then(|| u64::from_be_bytes(bytes))
     }
 
-    /// The pair, if it has sixteen bytes.
+    /// The pair, if it is one.
     pub fn as_pair(&self) -> Option<(u64, u64)> {
         let both = u128::from_be_bytes(self.as_bytes().try_into().ok()?);
-        Some(((both >> 64) as u64, both as u64))
+        (self.kind == PositionKind::Pair).then_some(((both >> 64) as u64, both as u64))
     }
 
-    /// Its bytes.
+    /// Its bytes. A number has eight, the highest first, and a pair has two numbers.
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        &self.bytes
+    }
+
+    pub(crate) fn kind(&self) -> PositionKind {
+        self.kind
+    }
+
+    /// The position with this stored kind and these bytes, if they fit each other.
+    pub(crate) fn of_stored(kind: u8, bytes: &[u8]) -> Option<Self> {
+        let kind = match (kind, bytes.len()) {
+            (1, 8) => PositionKind::Number,
+            (2, 16) => PositionKind::Pair,
+            (3, 1..=POSITION_BYTES_MAX) => PositionKind::Bytes,
+            _ => return None,
+        };
+        Some(Self { kind, bytes: bytes.into() })
+    }
+
+    /// Its kind and its text, for errors.
+    pub(crate) fn described(&self) -> String {
+        match self.kind {
+            PositionKind::Number => format!("the number {self}"),
+            PositionKind::Pair => format!("the pair {self}"),
+            PositionKind::Bytes => format!("the bytes {self}"),
+        }
     }
 }
 
@@ -67,7 +103,7 @@ impl fmt::Display for SourcePosition {
             return write!(f, "{first}:{second}");
         }
         f.write_str("0x")?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        self.bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
@@ -119,7 +155,9 @@ mod tests {
 
     #[test]
     fn a_text_gives_its_position_back() {
-        for text in ["0", "18446744073709551615", "7:2", "0x00ff10"] {
+        let like_number = "0x6162636465666768";
+        let like_pair = "0x61626364656667686162636465666768";
+        for text in ["0", "18446744073709551615", "7:2", "0x00ff10", like_number, like_pair] {
             assert_eq!(text.parse::<SourcePosition>().unwrap().to_string(), text);
         }
         let too_long = format!("0x{}", "00".repeat(POSITION_BYTES_MAX + 1));

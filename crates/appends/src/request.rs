@@ -60,7 +60,7 @@ pub struct AppendReceipt {
 impl OrderedAppend<'_> {
     /// The indexes of the records that a source at `stored` lacks.
     ///
-    /// A new position below an earlier one is an error: to skip it would lose a record.
+    /// A new position below an earlier one is an error, and so is one of another kind: to skip it would lose a record.
     pub(crate) fn new_records(
         &self,
         stored: Option<&SourcePosition>,
@@ -68,6 +68,8 @@ impl OrderedAppend<'_> {
         let position_of = |index: &usize| self.records[*index].position;
         let mut new: Vec<usize> = Vec::new();
         for (index, record) in self.records.iter().enumerate() {
+            self.check_kind(record.position, stored)
+                .map_err(|refusal| BrokenRecord { index, refusal })?;
             if Some(record.position) <= stored {
                 continue;
             }
@@ -81,6 +83,20 @@ impl OrderedAppend<'_> {
             }
         }
         Ok(new)
+    }
+
+    /// Checks that a position has the kind of the source. The first record decides that of a new source.
+    pub(crate) fn check_kind(
+        &self,
+        found: &SourcePosition,
+        stored: Option<&SourcePosition>,
+    ) -> Result<(), SourceRefusal> {
+        match stored.or(self.records.first().map(|first| first.position)) {
+            Some(other) if other.kind() != found.kind() => {
+                Err(SourceRefusal::MixedPositions { found: found.clone(), other: other.clone() })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The outcome once the records `new` are stored.

@@ -69,6 +69,10 @@ impl SourceRetries {
         }
     }
 
+    pub fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
     /// Pauses before the next attempt. Returns the failure if that is final, or the time is over.
     ///
     /// The pause is random, and grows from the time of an attempt. So one of several rivals gets through.

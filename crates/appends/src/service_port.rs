@@ -1,6 +1,7 @@
 //! The port of code in a broker's process. Its caller's names, rights and quotas apply.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_format::command::TransactionRefusal;
@@ -8,16 +9,16 @@ use ottla_format::owned::{OwnedChange, OwnedDocuments, OwnedOutcome};
 use ottla_model::{ProducerIdAndEpoch, TimestampMs};
 use ottla_service::records::is_transient;
 use ottla_service::{
-    BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, ProduceParams, Service,
-    ServiceError, ServiceErrorKind as Kind, TopicKey, TransactionalProducer,
+    BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, ProduceParams, QuotaUse,
+    Service, ServiceError, ServiceErrorKind as Kind, TopicKey, TransactionalProducer,
 };
 use tokio::time::Instant;
 
 use crate::document::SOURCE_KEY;
 use crate::limits::{SERVICE_RETRY_TIME, SERVICE_ROUND_BYTES, SERVICE_TRANSACTION_TIMEOUT_MS};
 use crate::port::{
-    CommittedAppend, PortFailure, PortReaction, PortResult, SourcePort, TransactionalBatch,
-    WritableTopic,
+    CommittedAppend, ID_LIMIT_ADVICE, PortFailure, PortReaction, PortResult, SourcePort,
+    TransactionalBatch, WritableTopic,
 };
 use crate::writer::WriterSurroundings;
 
@@ -46,6 +47,9 @@ impl SourcePort for ServiceSourcePort<'_> {
 
     const ROUND_BYTES: usize = SERVICE_ROUND_BYTES;
 
+    const TRANSACTION_TIMEOUT: Duration =
+        Duration::from_millis(SERVICE_TRANSACTION_TIMEOUT_MS as u64);
+
     fn now(&self) -> TimestampMs {
         self.service.now()
     }
@@ -61,14 +65,19 @@ impl SourcePort for ServiceSourcePort<'_> {
     async fn start_producer(&mut self) -> PortResult<ProducerIdAndEpoch, ServiceError> {
         let timeout_ms = SERVICE_TRANSACTION_TIMEOUT_MS;
         let started = self.service.init_transactions(self.caller, self.name, timeout_ms, None);
-        started.await.map_err(|kind| failure(ServiceError::explained(kind)))
+        started.await.map_err(|kind| match kind {
+            Kind::PolicyViolation => failure(ServiceError::fixed(kind, ID_LIMIT_ADVICE)),
+            _ => failure(ServiceError::explained(kind)),
+        })
     }
 
     async fn find_topic(&mut self, name: &str, _: i32) -> PortResult<WritableTopic, ServiceError> {
         match self.service.topic_to_write(self.caller, name).await {
-            Ok((topic, bytes_max)) => {
-                Ok(WritableTopic { partitions: topic.partitions, batch_bytes_max: Some(bytes_max) })
-            }
+            Ok((topic, bytes_max)) => Ok(WritableTopic {
+                id: topic.id,
+                partitions: topic.partitions,
+                batch_bytes_max: Some(bytes_max),
+            }),
             Err(kind @ Kind::UnknownTopic) => {
                 Err(PortFailure { reaction: PortReaction::RefuseTopic, error: kind.into() })
             }
@@ -112,6 +121,10 @@ impl SourcePort for ServiceSourcePort<'_> {
         let produce = self.service.produce(self.caller, &self.channel, params).await;
         let outcomes = produce.outcomes().await.into_iter().flatten();
         Ok(outcomes.map(|(_, outcome)| outcome.map(drop).map_err(of_rejection)).collect())
+    }
+
+    fn quota_pause(&self) -> Duration {
+        self.service.quota_pause(self.caller, QuotaUse::Write)
     }
 
     async fn commit(

@@ -26,6 +26,7 @@ use crate::batches::UnsentRecords;
 use crate::document::SourceDocument;
 use crate::error::{SourceError, SourceRefusal};
 use crate::limits::NOTE_BYTES_MAX;
+use crate::pace::TransactionPace;
 use crate::port::{PortReaction, SourcePort};
 use crate::position::SourcePosition;
 use crate::request::{AppendCondition, AppendReceipt, OrderedAppend, PositionedRecord};
@@ -48,6 +49,8 @@ pub struct SourceWriter<P> {
     surroundings: WriterSurroundings,
     /// As last read or written. Its epoch is the writer's own.
     document: SourceDocument,
+    /// Whether it has seen the source with that epoch.
+    has_seen_epoch: bool,
     /// The version of `document`; `None` if that has to be read.
     version: Option<OwnedVersion>,
     /// The note for all later changes; `None` keeps the stored one.
@@ -84,7 +87,16 @@ impl<P: SourcePort> SourceWriter<P> {
     /// opened, and creates a missing one.
     pub fn resume(port: P, surroundings: WriterSurroundings, epoch: u64) -> Self {
         let document = SourceDocument { epoch, ..SourceDocument::default() };
-        Self { port, surroundings, document, version: None, note: None, producer: None, end: None }
+        Self {
+            port,
+            surroundings,
+            document,
+            has_seen_epoch: false,
+            version: None,
+            note: None,
+            producer: None,
+            end: None,
+        }
     }
 
     /// Creates the source or raises its epoch, which fences all earlier writers. Their open transaction is aborted.
@@ -114,8 +126,14 @@ impl<P: SourcePort> SourceWriter<P> {
         let now_ms = u64::try_from(self.port.now().0).unwrap_or(0);
         document.epoch = document.epoch.saturating_add(1).max(now_ms);
         self.store(document, owned.version).await?;
+        self.has_seen_epoch = true;
         self.producer = Some(producer);
         Ok(())
+    }
+
+    /// Its port.
+    pub fn port(&mut self) -> &mut P {
+        &mut self.port
     }
 
     /// Its epoch.
@@ -219,11 +237,14 @@ impl<P: SourcePort> SourceWriter<P> {
             self.end = Some(SourceRefusal::Fenced);
         } else if is_missing && self.epoch() > 0 {
             self.end = Some(SourceRefusal::Missing);
+        } else if found.epoch < self.epoch() && !self.has_seen_epoch {
+            self.end = Some(SourceRefusal::UnknownEpoch(found.position));
         } else if found.epoch < self.epoch() || found.position < self.document.position {
             // The next records would leave a gap.
             self.end = Some(SourceRefusal::MovedBack(found.position));
         } else {
             self.document = found;
+            self.has_seen_epoch = true;
             self.version = Some(owned.version);
         }
         Ok(outcome)
@@ -238,6 +259,9 @@ impl<P: SourcePort> SourceWriter<P> {
                 true => SourceRefusal::Undecided.into(),
                 false => SourceRefusal::Unexpected(self.document.position.clone()).into(),
             });
+        }
+        if let Some(position) = running.append.advance_to {
+            running.append.check_kind(position, self.position())?;
         }
         Ok(running.append.new_records(self.position())?)
     }
@@ -281,13 +305,26 @@ impl<P: SourcePort> SourceWriter<P> {
         for index in new {
             by_topic.entry(records[*index].topic).or_default().push(*index);
         }
-        let mut unsent = UnsentRecords::new(records, self.port.now());
-        let turn = self.surroundings.random.u64() as u32;
+        let mut topics = BTreeMap::new();
         for (name, indexes) in by_topic {
             let highest = indexes.iter().filter_map(|index| records[*index].partition).max();
             let topic = self.port.find_topic(name, highest.unwrap_or(0)).await;
             let topic = topic.map_err(|failure| FailedAttempt::of_record(indexes[0], failure))?;
-            unsent.add(topic, &indexes, turn)?;
+            topics.insert(name, topic);
+        }
+        // Two names of a topic can be of different ages. Its keys need one number of partitions.
+        let mut partitions = BTreeMap::new();
+        for topic in topics.values() {
+            let most = partitions.entry(topic.id).or_insert(topic.partitions);
+            *most = topic.partitions.max(*most);
+        }
+        for topic in topics.values_mut() {
+            topic.partitions = partitions[&topic.id];
+        }
+        let mut unsent = UnsentRecords::new(records, self.port.now());
+        let turn = self.surroundings.random.u64() as u32;
+        for &index in new {
+            unsent.add(index, topics[records[index].topic], turn)?;
         }
         Ok(unsent)
     }
@@ -298,37 +335,56 @@ impl<P: SourcePort> SourceWriter<P> {
         producer: ProducerIdAndEpoch,
         retries: &mut SourceRetries,
     ) -> Attempted<(), P> {
-        while !unsent.is_empty() {
-            let round = unsent.next_round(producer, P::ROUND_BYTES);
-            let outcomes = match self.port.produce(&round).await {
-                Ok(outcomes) => outcomes,
-                Err(failure) if failure.reaction == PortReaction::Repeat => {
-                    retries.pause(failure.into()).await?;
-                    continue;
-                }
-                Err(failure) => return Err(failure.into()),
-            };
-            assert_eq!(outcomes.len(), round.len(), "each batch has an outcome");
-            let mut repeated = None;
-            for (batch, outcome) in round.iter().zip(outcomes) {
-                let Err(failure) = outcome else {
-                    unsent.note_stored(batch);
-                    continue;
-                };
-                match failure.reaction {
-                    PortReaction::Repeat => repeated = Some(failure),
-                    PortReaction::RefuseRecord(Some(at)) if at < batch.count => {
-                        return Err(FailedAttempt::of_record(unsent.index_of(batch, at), failure));
-                    }
-                    PortReaction::RefuseRecord(_) if batch.count > 1 => unsent.divide(batch),
-                    _ => return Err(FailedAttempt::of_record(unsent.index_of(batch, 0), failure)),
-                }
+        let timeout = self.surroundings.timeout;
+        let mut pace = TransactionPace::new(P::TRANSACTION_TIMEOUT, timeout, retries.deadline());
+        loop {
+            let round = Box::pin(self.send_round(&mut unsent, producer, retries));
+            let has_stored = pace.bound(round).await??;
+            if unsent.is_empty() {
+                return Ok(());
             }
-            if let Some(failure) = repeated {
-                retries.pause(failure.into()).await?;
+            if has_stored {
+                pace.wait(self.port.quota_pause()).await?;
             }
         }
-        Ok(())
+    }
+
+    /// Returns whether a batch is stored.
+    async fn send_round(
+        &mut self,
+        unsent: &mut UnsentRecords<'_>,
+        producer: ProducerIdAndEpoch,
+        retries: &mut SourceRetries,
+    ) -> Attempted<bool, P> {
+        let round = unsent.next_round(producer, P::ROUND_BYTES);
+        let outcomes = match self.port.produce(&round).await {
+            Ok(outcomes) => outcomes,
+            Err(failure) if failure.reaction == PortReaction::Repeat => {
+                return retries.pause(failure.into()).await.map(|()| false);
+            }
+            Err(failure) => return Err(failure.into()),
+        };
+        assert_eq!(outcomes.len(), round.len(), "each batch has an outcome");
+        let has_stored = outcomes.iter().any(Result::is_ok);
+        let mut repeated = None;
+        for (batch, outcome) in round.iter().zip(outcomes) {
+            let Err(failure) = outcome else {
+                unsent.note_stored(batch);
+                continue;
+            };
+            match failure.reaction {
+                PortReaction::Repeat => repeated = Some(failure),
+                PortReaction::RefuseRecord(Some(at)) if at < batch.count => {
+                    return Err(FailedAttempt::of_record(unsent.index_of(batch, at), failure));
+                }
+                PortReaction::RefuseRecord(_) if batch.count > 1 => unsent.divide(batch),
+                _ => return Err(FailedAttempt::of_record(unsent.index_of(batch, 0), failure)),
+            }
+        }
+        if let Some(failure) = repeated {
+            retries.pause(failure.into()).await?;
+        }
+        Ok(has_stored)
     }
 
     async fn commit(

@@ -19,6 +19,7 @@ pub const LOCK_LOST: u32 = 40904;
 pub const SOURCE_FENCED: u32 = 40905;
 pub const UNEXPECTED_POSITION: u32 = 40906;
 pub const RECORD_TOO_LARGE: u32 = 41301;
+pub const APPEND_TOO_LARGE: u32 = 41302;
 pub const OFFSET_OUT_OF_RANGE: u32 = 41601;
 pub const UNPROCESSABLE: u32 = 422;
 pub const KEY_SCHEMA_MISSING: u32 = 42201;

@@ -14,14 +14,14 @@ use tokio::process::Command;
 
 use super::check_committed;
 
-async fn start(scratch: &Scratch) -> Result<Ottla> {
+pub(super) async fn start(scratch: &Scratch) -> Result<Ottla> {
     let mut server = Ottla::new(scratch, "server")?.with_http()?;
     server.start().await?;
     Ok(server)
 }
 
 /// An append to the topic `t`, of records whose values are their positions.
-fn numbers(numbers: RangeInclusive<u64>) -> Value {
+pub(super) fn numbers(numbers: RangeInclusive<u64>) -> Value {
     let record = |number| json!({"position": number, "value": number, "partition": 0});
     json!({"topic": "t", "records": numbers.map(record).collect::<Vec<_>>()})
 }
@@ -31,7 +31,7 @@ fn with(mut body: Value, name: &str, value: Value) -> Value {
     body
 }
 
-async fn append(rest: &ApiClient, body: &Value) -> Result<ApiReply> {
+pub(super) async fn append(rest: &ApiClient, body: &Value) -> Result<ApiReply> {
     rest.post("/sources/s/records", body).await
 }
 
@@ -62,11 +62,17 @@ async fn conditions_epochs_and_large_numbers_hold() -> Result<()> {
     let unordered = json!([{"position": 5, "value": 5}, {"position": 4, "value": 4}]);
     check_refused(&append(rest, &with(numbers(4..=4), "records", unordered)).await?, 42209, 1)?;
 
+    let pair = json!([{"position": "1:1", "value": 4}]);
+    check_refused(&append(rest, &with(numbers(4..=4), "records", pair)).await?, 42209, 0)?;
+
     let open = async || rest.send("POST", "/sources/s/open", b"").await?.json(200);
     let earlier = open().await?["epoch"].clone();
     let epoch = open().await?["epoch"].clone();
     append(rest, &numbers(4..=4)).await?.error(40905)?;
     append(rest, &with(numbers(4..=4), "epoch", earlier)).await?.error(40905)?;
+    let invented =
+        append(rest, &with(numbers(4..=4), "epoch", json!(i64::MAX))).await?.json(409)?;
+    ensure!(invented["message"].to_string().contains("no opening has returned"), "{invented}");
     append(rest, &with(numbers(3..=4), "epoch", epoch.clone())).await?.json(200)?;
 
     let odd = (1u64 << 53) + 1;

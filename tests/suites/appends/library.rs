@@ -40,6 +40,32 @@ async fn known_positions_are_skipped_and_conditions_hold() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_position_of_another_kind_is_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let node = ottla::open("memory:").await?;
+    let kinds = ["100", "7:2", "0x0000000000000007"];
+    let position = |text: &str| text.parse::<SourcePosition>().unwrap();
+    let record = |text: &str| SourceRecord::new(position(text), "t", Record::new("1"));
+    for own in kinds {
+        let mut source = node.open_source(own).await?;
+        let others = kinds.into_iter().filter(|other| *other != own);
+        for other in others.clone() {
+            let mixed = source.append(&[record(own), record(other)]).await;
+            ensure!(refusal(mixed, ErrorKind::Invalid)?.refused_record() == Some(1));
+        }
+        source.append(&[record(own)]).await?;
+        for other in others {
+            let error = refusal(source.append(&[record(other)]).await, ErrorKind::Invalid)?;
+            ensure!(error.to_string().contains("use one kind"), "{error}");
+            refusal(source.advance(position(other)).await, ErrorKind::Invalid)?;
+        }
+        ensure!(node.source_position(own).await?.is_some_and(|stored| stored.to_string() == own));
+    }
+    ensure!(committed(&node, "t").await? == [1; 3]);
+    Ok(node.close().await?)
+}
+
+#[tokio::test]
 async fn an_opening_or_a_deletion_fences_the_writer_and_a_reader_does_not() -> Result<()> {
     ottla_tests::isolate!(Light);
     let node = ottla::open("memory:").await?;

@@ -3,19 +3,22 @@
 pub(crate) mod blocking;
 mod port;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kafka_protocol::ResponseError as Kafka;
 use ottla_appends::limits::NOTE_BYTES_MAX;
 use ottla_appends::{
     AppendCondition, AppendReceipt, OrderedAppend, PositionedRecord, SOURCE_KEY, SOURCE_KIND,
     SourceCause, SourceError, SourcePosition, SourceRefusal, SourceSummary, SourceWriter,
     WriterSurroundings, listed_summary, read_summary,
 };
+use ottla_client::kafka::text;
 use ottla_env::Random;
 
 use self::port::KafkaSourcePort;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, check};
 use crate::handle::Ottla;
 use crate::link::{Link, LinkTarget, Retries};
 use crate::record::Record;
@@ -208,6 +211,7 @@ impl OrderedSource {
     ///
     /// # Errors
     /// With [`Error::refused_record`], that record cannot be produced. After [`ErrorKind::Unavailable`], repeat the append.
+    /// With [`Error::exceeds_quota`], send fewer records at once.
     /// After [`ErrorKind::Fenced`], stop. After [`ErrorKind::Conflict`], a restore has lost appends: open the source again.
     pub async fn append(&mut self, records: &[SourceRecord]) -> Result<AppendReceipt> {
         self.append_on(AppendCondition::Always, records).await
@@ -234,6 +238,12 @@ impl OrderedSource {
         self.run(OrderedAppend { advance_to: Some(&position), ..OrderedAppend::default() }).await
     }
 
+    /// After [`Error::refused_record`]: that record and the further ones that the broker has named, each with its reason.
+    #[doc(hidden)]
+    pub fn take_refusals(&mut self) -> BTreeMap<usize, String> {
+        std::mem::take(&mut self.writer.port().refusals)
+    }
+
     async fn append_on(
         &mut self,
         condition: AppendCondition<'_>,
@@ -245,13 +255,29 @@ impl OrderedSource {
 
     async fn run(&mut self, append: OrderedAppend<'_>) -> Result<AppendReceipt> {
         let Self { name, writer, ottla } = self;
-        let appending =
-            async { writer.append(append).await.map_err(|error| of_source(name, error)) };
+        writer.port().refusals.clear();
+        let appending = async {
+            let outcome = writer.append(append).await;
+            if let Err(SourceError { record: Some(index), cause }) = &outcome {
+                writer.port().refusals.entry(*index).or_insert_with(|| match cause {
+                    SourceCause::Cluster(error) | SourceCause::TimedOut(error) => error.to_string(),
+                    SourceCause::Rule(refusal) => refusal.to_string(),
+                });
+            }
+            outcome.map_err(|error| of_source(name, error))
+        };
         let bounded = async { Retries::new(ottla.instance().timeout).bound(appending).await };
         ottla.instance().run(bounded).await.map_err(|error| match error.is_transient() {
             true => error.with_advice("the append may or may not be stored: repeat it"),
             false => error,
         })
+    }
+}
+
+impl Error {
+    /// After an append: whether a quota keeps so many records from fitting into one transaction. Nothing is committed.
+    pub fn exceeds_quota(&self) -> bool {
+        self.is(Kafka::ThrottlingQuotaExceeded)
     }
 }
 
@@ -265,6 +291,12 @@ fn of_source(name: &str, failure: SourceError<Error>) -> Error {
         }
         // A refused producer is no fence of the source.
         (SourceCause::TimedOut(error), _) => Error::new(ErrorKind::Unavailable, error.to_string()),
+        (SourceCause::Rule(refusal @ SourceRefusal::Throttled(_)), _) => {
+            let code = Kafka::ThrottlingQuotaExceeded.code();
+            let reason = text(&refusal.to_string());
+            let checked = check(format_args!("source {name}"), code, Some(&reason));
+            checked.expect_err("the code is that of an error").with_kind(kind_of_refusal(&refusal))
+        }
         (SourceCause::Rule(refusal), None) => {
             Error::new(kind_of_refusal(&refusal), format!("source {name}: {refusal}"))
         }
@@ -278,10 +310,14 @@ fn of_source(name: &str, failure: SourceError<Error>) -> Error {
 fn kind_of_refusal(refusal: &SourceRefusal) -> ErrorKind {
     match refusal {
         SourceRefusal::Fenced | SourceRefusal::Missing => ErrorKind::Fenced,
-        SourceRefusal::MovedBack(_) | SourceRefusal::Unexpected(_) => ErrorKind::Conflict,
+        SourceRefusal::MovedBack(_)
+        | SourceRefusal::UnknownEpoch(_)
+        | SourceRefusal::Unexpected(_) => ErrorKind::Conflict,
         SourceRefusal::Contended => ErrorKind::Unavailable,
         SourceRefusal::UnknownPartition(_) => ErrorKind::NotFound,
         SourceRefusal::OutOfOrder(_)
+        | SourceRefusal::MixedPositions { .. }
+        | SourceRefusal::Throttled(_)
         | SourceRefusal::NegativeTimestamp
         | SourceRefusal::TooLarge
         | SourceRefusal::OtherKind(_) => ErrorKind::Invalid,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use kafka_protocol::ResponseError as Kafka;
@@ -11,13 +12,13 @@ use kafka_protocol::messages::{
     EndTxnRequest, InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, TransactionalId,
 };
 use ottla_appends::{
-    CommittedAppend, PortFailure, PortReaction, PortResult, SOURCE_KEY, SourcePort,
-    TransactionalBatch, WritableTopic,
+    CommittedAppend, ID_LIMIT_ADVICE, PortFailure, PortReaction, PortResult, SOURCE_KEY,
+    SourcePort, TransactionalBatch, WritableTopic,
 };
 use ottla_client::kafka::{text, topic_name};
 use ottla_env::Clock;
 use ottla_format::owned::{OwnedChange, OwnedDocuments, OwnedOutcome};
-use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
+use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId};
 use tokio::time::Instant;
 
 use crate::error::{Error, ErrorKind, Result, check, incomplete};
@@ -37,15 +38,26 @@ const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 pub(super) struct KafkaSourcePort {
     broker: RecordSource,
     name: Arc<str>,
-    /// The partition counts of the topics that it has looked up since `topics_since`.
-    topics: BTreeMap<String, i32>,
+    /// The topics that it has looked up since `topics_since`.
+    topics: BTreeMap<String, WritableTopic>,
     topics_since: Option<Instant>,
+    /// The throttle time of the last produce.
+    throttle: Duration,
+    /// The records of the last append that are known to be refused: each index with its reason.
+    pub refusals: BTreeMap<usize, String>,
 }
 
 impl KafkaSourcePort {
     pub fn new(link: Link, name: Arc<str>) -> Self {
         let broker = RecordSource { link, isolation: Default::default() };
-        Self { broker, name, topics: BTreeMap::new(), topics_since: None }
+        Self {
+            broker,
+            name,
+            topics: BTreeMap::new(),
+            topics_since: None,
+            throttle: Duration::ZERO,
+            refusals: BTreeMap::new(),
+        }
     }
 
     fn transactional_id(&self) -> TransactionalId {
@@ -98,6 +110,13 @@ impl KafkaSourcePort {
         let mut failure = self.failure(error);
         if let PortReaction::RefuseRecord(index) = &mut failure.reaction {
             *index = at_fault.and_then(|record| usize::try_from(record.batch_index).ok());
+            for refused in &answer.record_errors {
+                let in_batch = usize::try_from(refused.batch_index).ok();
+                let reason = refused.batch_index_error_message.as_deref().unwrap_or("refused");
+                let reason = format!("topic {}: {}", batch.topic, ottla_model::printable(reason));
+                let index = in_batch.and_then(|in_batch| batch.indexes.get(in_batch));
+                self.refusals.extend(index.map(|index| (*index, reason)));
+            }
         }
         Err(failure)
     }
@@ -119,6 +138,8 @@ impl SourcePort for KafkaSourcePort {
     type Error = Error;
 
     const ROUND_BYTES: usize = REQUEST_BYTES;
+
+    const TRANSACTION_TIMEOUT: Duration = Duration::from_millis(TRANSACTION_TIMEOUT_MS as u64);
 
     fn now(&self) -> TimestampMs {
         Clock::system().now()
@@ -144,7 +165,10 @@ impl SourcePort for KafkaSourcePort {
         };
         let started =
             self.broker.link.call(INIT_PRODUCER_ID_VERSION, &request).await.and_then(read);
-        started.map_err(|error| self.failure(error))
+        started.map_err(|error| match error.is(Kafka::PolicyViolation) {
+            true => self.failure(error.with_advice(ID_LIMIT_ADVICE)),
+            false => self.failure(error),
+        })
     }
 
     async fn find_topic(
@@ -156,9 +180,10 @@ impl SourcePort for KafkaSourcePort {
             self.topics.clear();
             self.topics_since = Some(Instant::now());
         }
-        if let Some(&partitions) = self.topics.get(name).filter(|count| highest_partition < **count)
+        if let Some(topic) =
+            self.topics.get(name).filter(|topic| highest_partition < topic.partitions)
         {
-            return Ok(WritableTopic { partitions, batch_bytes_max: None });
+            return Ok(*topic);
         }
         // The protocol cannot carry every string.
         let found = match name.len() > i16::MAX as usize {
@@ -177,8 +202,10 @@ impl SourcePort for KafkaSourcePort {
             self.broker.link.target = LinkTarget::Leader(Arc::clone(&topic.name));
             self.broker.link.disconnect();
         }
-        self.topics.insert(name.to_owned(), topic.partitions);
-        Ok(WritableTopic { partitions: topic.partitions, batch_bytes_max: None })
+        let id = TopicId(topic.stored_id.as_u128());
+        let topic = WritableTopic { id, partitions: topic.partitions, batch_bytes_max: None };
+        self.topics.insert(name.to_owned(), topic);
+        Ok(topic)
     }
 
     async fn produce(
@@ -188,6 +215,7 @@ impl SourcePort for KafkaSourcePort {
         let request = produce_request(batches).with_transactional_id(Some(self.transactional_id()));
         let response = self.broker.link.call(PRODUCE_VERSION, &request).await;
         let response = response.map_err(|error| self.failure(error))?;
+        self.throttle = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or(0));
         let mut answers = BTreeMap::new();
         for topic in &response.responses {
             for answer in &topic.partition_responses {
@@ -200,6 +228,10 @@ impl SourcePort for KafkaSourcePort {
             outcomes.push(self.outcome_of(batch, answer));
         }
         Ok(outcomes)
+    }
+
+    fn quota_pause(&self) -> Duration {
+        self.throttle
     }
 
     async fn commit(

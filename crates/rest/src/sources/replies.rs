@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::errors::{
-    ILLEGAL_STATE, NAME_TAKEN, POSITION_OUT_OF_ORDER, RECORD_REFUSED, RECORD_TOO_LARGE,
-    SOURCE_FENCED, UNEXPECTED_POSITION, UNKNOWN_PARTITION, UNKNOWN_SOURCE, UNPROCESSABLE, failure,
-    of_service, of_topic, quoted, unavailable,
+    APPEND_TOO_LARGE, ILLEGAL_STATE, NAME_TAKEN, POSITION_OUT_OF_ORDER, RECORD_REFUSED,
+    RECORD_TOO_LARGE, SOURCE_FENCED, UNEXPECTED_POSITION, UNKNOWN_PARTITION, UNKNOWN_SOURCE,
+    UNPROCESSABLE, failure, of_service, of_topic, quoted, unavailable,
 };
 
 /// A position in a source: a number, or a text such as "7", "7:2" for a pair, or "0xab" for bytes.
@@ -95,9 +95,11 @@ impl SourceFailure {
     /// The failure of a writer. `topic` is that of the record at fault.
     pub fn of_writer(name: &str, topic: Option<&str>, failed: SourceError<ServiceError>) -> Self {
         let position = match &failed.cause {
-            SourceCause::Rule(SourceRefusal::Unexpected(at) | SourceRefusal::MovedBack(at)) => {
-                Some(ShownPosition::of(at.as_ref()))
-            }
+            SourceCause::Rule(
+                SourceRefusal::Unexpected(at)
+                | SourceRefusal::MovedBack(at)
+                | SourceRefusal::UnknownEpoch(at),
+            ) => Some(ShownPosition::of(at.as_ref())),
             _ => None,
         };
         let error = match (failed.cause, topic) {
@@ -146,13 +148,16 @@ pub fn of_refusal(name: &str, refusal: &SourceRefusal) -> HttpError {
             failure(SOURCE_FENCED, format!("{message}, or send the epoch of the last opening"))
         }
         SourceRefusal::Missing => failure(UNKNOWN_SOURCE, message),
-        SourceRefusal::MovedBack(_) | SourceRefusal::Unexpected(_) => {
-            failure(UNEXPECTED_POSITION, message)
-        }
+        SourceRefusal::MovedBack(_)
+        | SourceRefusal::UnknownEpoch(_)
+        | SourceRefusal::Unexpected(_) => failure(UNEXPECTED_POSITION, message),
         SourceRefusal::Undecided | SourceRefusal::Unreadable => failure(ILLEGAL_STATE, message),
         SourceRefusal::OtherKind(_) => failure(NAME_TAKEN, message),
         SourceRefusal::Contended => unavailable(message),
-        SourceRefusal::OutOfOrder(_) => failure(POSITION_OUT_OF_ORDER, refusal.to_string()),
+        SourceRefusal::Throttled(_) => failure(APPEND_TOO_LARGE, message),
+        SourceRefusal::OutOfOrder(_) | SourceRefusal::MixedPositions { .. } => {
+            failure(POSITION_OUT_OF_ORDER, refusal.to_string())
+        }
         SourceRefusal::UnknownPartition(_) => failure(UNKNOWN_PARTITION, refusal.to_string()),
         SourceRefusal::NegativeTimestamp => failure(RECORD_REFUSED, refusal.to_string()),
         SourceRefusal::TooLarge => failure(RECORD_TOO_LARGE, refusal.to_string()),

@@ -131,7 +131,7 @@ async fn audit(service: Service, acknowledged: u64) -> Result<(), Violation> {
             break;
         }
         let values = records.iter().filter_map(|record| record.value.as_deref());
-        numbers.extend(values.filter_map(|value| SourcePosition::from_bytes(value)?.as_number()));
+        numbers.extend(values.filter_map(|value| value.try_into().ok().map(u64::from_be_bytes)));
     }
     match numbers.iter().copied().eq(1..=position) {
         true => Ok(()),
