@@ -9,14 +9,18 @@
 //! The bound counts from the timestamps of the records. A compacted topic often has old ones, so its bound counts from the
 //! last change of a transactional id too.
 //!
+//! The hold of a transactional id on another namespace's topic applies only while its own namespace has an alias of it.
+//!
 //! The groups are those of the topic's namespace.
 //! A group that has committed no offset has consumed nothing. A share group has consumed up to its start offset.
+
+use std::collections::BTreeSet;
 
 use ottla_control_api::names::NameScope;
 use ottla_control_api::topic_configs::{HOLD_GROUPS, HOLD_MAX, TableMode, number};
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::{OwnerHead, OwnerKeys};
-use ottla_model::{GroupId, Offset, PartitionId, TimestampMs};
+use ottla_model::{GroupId, NamespaceName, Offset, PartitionId, TimestampMs};
 
 use crate::State;
 use crate::ages::ClockObservations;
@@ -45,9 +49,18 @@ impl State {
         let others = self.documents.range(&range, None).filter(|entry| entry.key != of_table);
         let mut documents = Vec::new();
         let mut active = Vec::new();
+        let mut sharers = None;
         for entry in others {
+            let owner = RecordHold::parse_key(&entry.key);
+            let owner = owner.and_then(|(_, holder)| OwnerKeys::of_holder(holder));
+            if let Some(namespace) = owner.map(|owner| NamespaceName::of_stored(owner.0))
+                && namespace != scope.namespace()
+                && !sharers.get_or_insert_with(|| self.sharers_of(topic)).contains(&namespace)
+            {
+                continue;
+            }
             let hold = RecordHold::decode(&entry.value);
-            if let Some(changed) = self.last_change_of_holder(&entry.key) {
+            if let Some(changed) = owner.and_then(|owner| self.last_change_of(owner)) {
                 let oldest = self.oldest_kept(Some(number(&info.configs, HOLD_MAX)), clocks);
                 active.extend((changed > oldest.append_time).then(|| hold.clone()));
             }
@@ -62,10 +75,14 @@ impl State {
         TopicHolds { groups, documents, active }
     }
 
-    /// `None` if the holder in the key of a hold is no transactional id.
-    fn last_change_of_holder(&self, key: &str) -> Option<TimestampMs> {
-        let (_, holder) = RecordHold::parse_key(key)?;
-        let head = self.documents.get(&OwnerKeys::of_holder(holder)?.head())?;
+    /// The namespaces that have an alias of a topic.
+    fn sharers_of(&self, topic: &Topic) -> BTreeSet<NamespaceName> {
+        let aliases = self.security.aliases_of(topic.info().id);
+        aliases.iter().map(|alias| NamespaceName::of_stored(alias.as_str())).collect()
+    }
+
+    fn last_change_of(&self, owner: OwnerKeys<'_>) -> Option<TimestampMs> {
+        let head = self.documents.get(&owner.head())?;
         Some(OwnerHead::decode(&head.value).ok()?.changed)
     }
 }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_config::Config;
-use ottla_control_api::security::SecurityStore;
+use ottla_control_api::security::{SecuritySnapshot, SecurityStore};
 use ottla_control_api::{
     CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, TopicStorage, TypedCalls as _,
     queries,
@@ -149,6 +149,17 @@ impl<S> ClusterAccess<S> {
         }
     }
 
+    /// The security tables, which have the aliases.
+    pub(crate) async fn security_tables(&self) -> Result<Arc<SecuritySnapshot>, CallError> {
+        let store = SecurityStore::default();
+        let following = Box::pin(store.follow(Arc::clone(&self.control), Random::system()));
+        tokio::select! {
+            biased;
+            tables = store.current() => tables,
+            () = following => Err(CallError::ShuttingDown),
+        }
+    }
+
     /// These stored names, with the name of its topic in place of each alias. `topics` are those of [`Self::topics`].
     ///
     /// # Errors
@@ -162,13 +173,7 @@ impl<S> ClusterAccess<S> {
         if names.iter().all(is_topic) {
             return Ok(names);
         }
-        let store = SecurityStore::default();
-        let following = Box::pin(store.follow(Arc::clone(&self.control), Random::system()));
-        let tables = tokio::select! {
-            biased;
-            tables = store.current() => tables?,
-            () = following => return Err(CallError::ShuttingDown.into()),
-        };
+        let tables = self.security_tables().await?;
         let behind = |name: &str| {
             let alias = tables.aliases().find(|alias| alias.name.as_str() == name)?;
             let topic = topics.iter().find(|topic| topic.topic == alias.topic)?;

@@ -153,3 +153,26 @@ fn old_records_stay_uncompacted_for_the_bound_after_the_last_change_of_their_hol
         assert_eq!(compacted_until(&mut leader), expected, "after {hours} hours");
     }
 }
+
+#[test]
+fn the_hold_of_another_namespace_applies_only_while_that_has_an_alias() {
+    let secure = |leader: &mut Leader, change| {
+        let reply = leader.fixture.apply(CommandBody::ChangeSecurity(vec![change]));
+        assert_eq!(reply, CommandReply::SecurityChanged(vec![Ok(true)]));
+    };
+    let mut leader = written(&[RETENTION, FOUR_HOURS]);
+    let name = NamespaceName::new("red").unwrap();
+    let red = NamespaceEntry { name, id: 7, is_deleting: false, limits: Default::default() };
+    secure(&mut leader, SecurityChange::Put(SecurityEntry::Namespace(red.into())));
+    let name = TopicName::stored("~ottla~red~feed").unwrap();
+    let alias = AliasEntry { name: name.clone(), id: TopicId(1_005), topic: TOPIC };
+    secure(&mut leader, SecurityChange::Put(SecurityEntry::Alias(alias.into())));
+    let hold = OwnedHold { topic: TOPIC, offsets: vec![Offset(10)] };
+    let change = OwnedChange::new("step input", OwnedVersion::NONE).holding(vec![hold]).into();
+    let id = "~ottla~red~engine".into();
+    let command = ChangeOwned { id, nonce: 1, producer: None, clears: false, change };
+    leader.fixture.apply(CommandBody::ChangeOwned(command));
+    assert_eq!(trimmed_until(&leader), 10);
+    secure(&mut leader, SecurityChange::Remove(SecurityKey::Alias(name)));
+    assert_eq!(trimmed_until(&leader), 40);
+}

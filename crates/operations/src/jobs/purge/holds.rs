@@ -1,12 +1,12 @@
 //! The holds that keep a purge from expired records and replaced values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::{CallError, DocumentRead, TypedCalls as _, queries};
 use ottla_env::Clock;
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::OwnerKeys;
-use ottla_model::{TimestampMs, TopicId, TopicName, counted, printable};
+use ottla_model::{NamespaceName, TimestampMs, TopicId, TopicName, counted, printable};
 use ottla_node::utc;
 
 use crate::access::ClusterAccess;
@@ -19,14 +19,56 @@ struct HeldTopics<'a> {
     until: Option<TimestampMs>,
 }
 
-/// A line for each holder, such as a cut or an endpoint of steps, that keeps records of these topics.
+/// The holds on the topics of a purge.
+pub(super) struct RemainingHolds {
+    pub topics: BTreeSet<TopicId>,
+    /// A line for each holder, such as a cut or an endpoint of steps.
+    pub lines: Vec<String>,
+}
+
+/// A stored hold that has not ended.
+struct ListedHold {
+    topic: TopicId,
+    holder: String,
+    until: Option<TimestampMs>,
+}
+
 pub(super) async fn remaining_holds(
     access: &ClusterAccess,
     topics: &[(TopicId, TopicName)],
-) -> Result<Vec<String>, CallError> {
+) -> Result<RemainingHolds, CallError> {
     let names: BTreeMap<TopicId, &TopicName> =
         topics.iter().map(|(id, name)| (*id, name)).collect();
-    let mut holders: BTreeMap<String, HeldTopics<'_>> = BTreeMap::new();
+    let mut holds = list_holds(access, &names).await?;
+    // The hold of another namespace ends with its last alias of the topic.
+    let foreign_namespace = |hold: &ListedHold| {
+        let namespace = NamespaceName::of_stored(OwnerKeys::of_holder(&hold.holder)?.0);
+        (namespace != NamespaceName::of_stored(names[&hold.topic].as_str())).then_some(namespace)
+    };
+    if holds.iter().any(|hold| foreign_namespace(hold).is_some()) {
+        let tables = Box::pin(access.security_tables()).await?;
+        holds.retain(|hold| {
+            foreign_namespace(hold).is_none_or(|namespace| {
+                tables.aliases_in(&namespace).any(|alias| alias.topic == hold.topic)
+            })
+        });
+    }
+    let mut holders: BTreeMap<&str, HeldTopics<'_>> = BTreeMap::new();
+    for hold in &holds {
+        let known = holders.entry(&hold.holder).and_modify(|held| held.others += 1);
+        known.or_insert(HeldTopics { first: names[&hold.topic], others: 0, until: hold.until });
+    }
+    Ok(RemainingHolds {
+        topics: holds.iter().map(|hold| hold.topic).collect(),
+        lines: holders.iter().map(|(holder, held)| line(holder, held)).collect(),
+    })
+}
+
+async fn list_holds(
+    access: &ClusterAccess,
+    names: &BTreeMap<TopicId, &TopicName>,
+) -> Result<Vec<ListedHold>, CallError> {
+    let mut holds = Vec::new();
     let mut read = DocumentRead { range: RecordHold::all(), after: None };
     loop {
         let page = match access.control.ask(queries::documents(vec![read.clone()])).await {
@@ -36,14 +78,13 @@ pub(super) async fn remaining_holds(
         };
         for entry in page.found.into_iter().flatten() {
             if let Some((topic, holder)) = RecordHold::parse_key(&entry.key)
-                && let Some(first) = names.get(&topic)
+                && names.contains_key(&topic)
                 && let until = RecordHold::decode(&entry.value).until
                 && until.map_or(OwnerKeys::of_holder(holder).is_some(), |until| {
                     until > Clock::system().now()
                 })
             {
-                let known = holders.entry(holder.to_owned()).and_modify(|held| held.others += 1);
-                known.or_insert(HeldTopics { first, others: 0, until });
+                holds.push(ListedHold { topic, holder: holder.to_owned(), until });
             }
             read.after = Some(entry.key);
         }
@@ -51,7 +92,7 @@ pub(super) async fn remaining_holds(
             break;
         }
     }
-    Ok(holders.into_iter().map(|(holder, held)| line(&holder, &held)).collect())
+    Ok(holds)
 }
 
 fn line(holder: &str, held: &HeldTopics<'_>) -> String {
@@ -60,14 +101,21 @@ fn line(holder: &str, held: &HeldTopics<'_>) -> String {
         count => format!(" and {}", counted(count, "other topic")),
     };
     let end = held.until.map(|until| format!(" until {}", utc(until))).unwrap_or_default();
-    let remedy = match held.until {
-        Some(_) => "end the hold with `ottla cut delete`",
-        None => "expire its steps or run `ottla source delete`",
+    let mut shown = holder.to_owned();
+    let remedy = match OwnerKeys::of_holder(holder).map(|owner| NamespaceName::split(owner.0)) {
+        None => "end the hold with `ottla cut delete`".to_owned(),
+        Some((namespace, _)) if namespace.is_default() => {
+            "expire its steps or run `ottla source delete NAME`".to_owned()
+        }
+        Some((namespace, id)) => {
+            shown = format!("transactional id {id} of namespace {namespace}");
+            format!("expire its steps or run `ottla source delete NAME --namespace {namespace}`")
+        }
     };
     format!(
         "{} holds topic {}{others}{end}, so expired records and replaced values may remain; {remedy}, \
          and repeat the purge",
-        printable(holder),
+        printable(&shown),
         held.first,
     )
 }

@@ -3,7 +3,7 @@
 //! | They can be in | The purge |
 //! | --- | --- |
 //! | partitions whose retention has not trimmed them yet | waits a moment, and reports these |
-//! | topics that a cut holds | reports the cut |
+//! | topics that a cut or an input of steps holds | reports the holder |
 //! | inline extents | moves these into an object |
 //! | the dirty part of a compacted partition | compacts it, and reports a part that has to wait |
 //! | its clean part: batches that cannot be rewritten, and the last tombstone | reads it, and reports these |
@@ -81,7 +81,6 @@ pub async fn purge_all(
     let rewriting = async |author| Box::pin(rewrite(access, author, options, &mut uploads)).await;
     let mut report = as_compactor(access, JobId::MERGE, rewriting).await?;
     report.remaining.extend(uploads.remaining());
-    report.remaining.extend(holds::remaining_holds(access, &options.topics).await?);
     let deleted = until_deleted(access, options).await?;
     report.remaining.extend(deleted.stalled);
     progress::begin("listing the bucket and deleting orphans");
@@ -121,13 +120,14 @@ async fn rewrite(
     merges.run(MergeMode::Purge(tick(access, AppliedIndex(0)).await?.1.time)).await?;
 
     progress::begin("checking compacted topics");
-    let verdict = reached.judge(access, &wanted).await?;
+    let holds = holds::remaining_holds(access, &options.topics).await?;
+    let verdict = reached.judge(access, &wanted, &holds.topics).await?;
     Ok(PurgeReport {
         rewrites: merges.result(),
         tombstones: verdict.tombstones,
         uncompacted_topics: reached.uncompacted_topics(),
         tables: stored_tables(access).await?,
-        remaining: [merges.into_failures(), verdict.remaining].concat(),
+        remaining: [merges.into_failures(), verdict.remaining, holds.lines].concat(),
     })
 }
 

@@ -1,6 +1,6 @@
 //! The deleted records that consumers can still read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ExtentBytes};
@@ -39,6 +39,7 @@ pub(super) struct TopicVerdict {
 enum Obstacle {
     Untrimmed,
     OpenTransaction,
+    Held,
     Uncompacted,
     Unreadable,
     OpaqueBatch,
@@ -54,6 +55,10 @@ impl Obstacle {
             Self::OpenTransaction => {
                 "an open transaction holds back key compaction, so replaced values may remain; end it \
                  (`ottla txn list --open`), and repeat the purge"
+            }
+            Self::Held => {
+                "records are not compacted, so replaced values may remain. The topic has a hold; see its \
+                 holders below"
             }
             Self::Uncompacted => {
                 "records are not compacted, so replaced values may remain. They are within \
@@ -115,6 +120,7 @@ impl TopicSurvey {
         &self,
         access: &ClusterAccess,
         wanted: &Self,
+        held: &BTreeSet<TopicId>,
     ) -> Result<TopicVerdict, OperationError> {
         let mut tombstones = 0;
         let mut places: BTreeMap<Obstacle, Vec<String>> = BTreeMap::new();
@@ -125,6 +131,8 @@ impl TopicSurvey {
             };
             tombstones += remains.map_or(0, |remains| remains.tombstones);
             for (obstacle, offset) in obstacles(now, then, remains) {
+                let is_held = obstacle == Obstacle::Uncompacted && held.contains(&id.topic);
+                let obstacle = if is_held { Obstacle::Held } else { obstacle };
                 let place = format!("{}/{} at offset {offset}", name.as_str(), id.index.0);
                 places.entry(obstacle).or_default().push(place);
             }
