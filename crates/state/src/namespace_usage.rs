@@ -13,7 +13,8 @@ use ottla_control_api::namespace_limits::{
 use ottla_format::command::{
     AssignReplicas, CommandBody, SecurityChange, SecurityEntry, SecurityKey, SecurityTable,
 };
-use ottla_model::{GroupId, NamespaceName};
+use ottla_format::owned::OwnerKeys;
+use ottla_model::{GroupId, NamespaceName, TransactionalId};
 
 use crate::State;
 use crate::semantics::{
@@ -156,6 +157,9 @@ impl GrowthSums {
 
 /// Whether a command of this kind can add to a measure. Commits of records cannot be refused for one namespace.
 pub fn may_grow_namespace(command: &CommandBody) -> bool {
+    if let CommandBody::ChangeOwned(change) = command {
+        return !change.change.expected.exists();
+    }
     matches!(
         command,
         CommandBody::CreateTopic(_)
@@ -212,7 +216,14 @@ impl State {
                 (self.groups.by_number[&group].entry.id.as_str(), HeldAmount::of(1))
             })),
             Measure::TransactionalIds => {
-                sum(ids.map(|known| known.entry.id.as_str()).map(|id| (id, transactional_id(id))))
+                let heads = OwnerKeys("").heads();
+                let owners = self.documents.range(&heads, None);
+                let owners = owners.filter_map(|head| Some(OwnerKeys::of_head(&head.key)?.0));
+                let only_owners = owners
+                    .filter(|id| self.transactions.get(&TransactionalId::from(*id)).is_none());
+                let ids = ids.map(|known| known.entry.id.as_str());
+                let ids = ids.map(|id| (id, transactional_id(id)));
+                sum(ids.chain(only_owners.map(|id| (id, HeldAmount::of(1)))))
             }
             Measure::OpenTransactions => sum(ids.filter_map(|known| {
                 let bytes = self.transactions.bytes_of(known.open()?.producer.id);
@@ -253,8 +264,14 @@ impl State {
             CommandBody::CommitPendingOffsets(commit) => self.add_group(&commit.group, &mut sums),
             CommandBody::InitTransactions(init) if self.transactions.get(&init.id).is_none() => {
                 let id = init.id.as_str();
-                sums.add(id, Measure::TransactionalIds, transactional_id(id));
+                let counted = HeldAmount::of(usize::from(self.owns_documents(id)));
+                sums.add(id, Measure::TransactionalIds, transactional_id(id).minus(counted));
                 sums.require(id, Measure::OpenTransactions);
+            }
+            CommandBody::ChangeOwned(change) if self.transactions.get(&change.id).is_none() => {
+                let is_new = !self.owns_documents(change.id.as_str());
+                let added = HeldAmount::of(usize::from(is_new));
+                sums.add(change.id.as_str(), Measure::TransactionalIds, added);
             }
             CommandBody::ChangeSecurity(changes) => self.add_security(changes, &mut sums),
             _ => {}
@@ -272,6 +289,11 @@ impl State {
             }
         });
         growth.collect()
+    }
+
+    /// Such an id counts once, also without a producer, and never expires.
+    fn owns_documents(&self, id: &str) -> bool {
+        self.documents.get(&OwnerKeys(id).head()).is_some()
     }
 
     fn add_replicas(&self, assign: &AssignReplicas, sums: &mut GrowthSums) {

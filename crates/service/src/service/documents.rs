@@ -157,6 +157,7 @@ pub(super) async fn repeat_call<T, F: Future<Output = Result<T, CallError>>>(
     let repeated = retry(random, Some(deadline), call);
     match timeout_at(deadline, repeated).await {
         Ok(Ok(reply)) => Ok(reply),
+        Ok(Err(error @ CallError::OverLimit(_))) => Err(error.into()),
         Ok(Err(error)) if error.kind() == CallErrorKind::Unsupported => {
             let text = "this needs a higher feature level: run `ottla cluster upgrade finalize`";
             Err(ServiceError::fixed(Kind::Unsupported, text))

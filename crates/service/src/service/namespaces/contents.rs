@@ -3,6 +3,7 @@
 use ottla_control_api::TRANSACTION_PAGE;
 use ottla_control_api::names::NameScope;
 use ottla_control_api::security::SecuritySnapshot;
+use ottla_format::owned::OwnerKeys;
 use ottla_groups::limits::LIST_PAGE_GROUPS;
 use ottla_model::{GroupId, NamespaceName, ResourceType, TransactionalId};
 
@@ -22,7 +23,7 @@ pub struct NamespaceContents {
     pub aliases: Vec<String>,
     /// Its groups.
     pub groups: Vec<String>,
-    /// Its transactional ids.
+    /// Its transactional ids, with its sources and step endpoints.
     pub transactional_ids: Vec<String>,
     /// Its stored users.
     pub users: Vec<String>,
@@ -81,7 +82,7 @@ impl Service {
             quotas: count_quotas(&tables, &scope),
             tokens,
             groups: self.groups_in(&name).await?,
-            transactional_ids: self.transactional_ids_in(&name).await?,
+            transactional_ids: self.transactional_ids_in(caller, &name).await?,
         })
     }
 
@@ -105,12 +106,16 @@ impl Service {
 
     async fn transactional_ids_in(
         &self,
+        caller: &Caller,
         namespace: &NamespaceName,
     ) -> Result<Vec<String>, ServiceError> {
         let scope = NameScope::of(namespace);
         let mut after =
             (!namespace.is_default()).then(|| TransactionalId::from(namespace.prefix()));
-        let mut names = Vec::new();
+        let heads = vec![OwnerKeys(namespace.prefix()).heads()];
+        let heads = self.documents(caller).read(heads).await?.concat();
+        let owners = heads.iter().filter_map(|head| Some(OwnerKeys::of_head(&head.key)?.0));
+        let mut names = shown_names(&scope, ResourceType::TransactionalId, owners);
         while self.check_transactions_enabled().await != Err(Kind::TransactionsDisabled) {
             let page = self.context.control.transactions(after, false).await?;
             names.extend(shown_names(
@@ -124,6 +129,8 @@ impl Service {
                 break;
             }
         }
+        names.sort();
+        names.dedup();
         Ok(names)
     }
 }
