@@ -17,7 +17,7 @@ use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedHold, OwnedOutcome};
 use ottla_model::{ProducerIdAndEpoch, ResourceType, TransactionalId};
 
 use super::documents::repeat_call;
-use super::resolver::{AclOperation, TopicKey, is_internal, transactional_id};
+use super::resolver::{AclOperation, Resolver, TopicKey, is_internal, transactional_id};
 use super::{
     Access, Caller, Service, ServiceError, ServiceErrorKind as Kind, TransactionalProducer,
 };
@@ -92,7 +92,8 @@ impl Service {
     async fn clear_owner(&self, caller: &Caller, id: &TransactionalId) -> Result<(), ServiceError> {
         let mut version = self.owned_version(id).await?;
         if !version.exists() {
-            return Err(ServiceError::fixed(Kind::ResourceNotFound, "it has nothing stored"));
+            let message = "no source or step endpoint has this name; see `ottla source list`";
+            return Err(ServiceError::fixed(Kind::ResourceNotFound, message));
         }
         for _ in 0..OWNED_ATTEMPTS_MAX {
             let command = ChangeOwned {
@@ -125,12 +126,9 @@ impl Service {
         resolver.catch_up(holds.iter().any(is_missing)).await;
         let mut resolved: Vec<OwnedHold> = Vec::with_capacity(holds.len());
         for OwnedHold { topic, offsets } in holds.drain(..) {
-            let topic = resolver.topic(AclOperation::Read, TopicKey::Id(topic)).map_err(
-                |kind| match kind {
-                    Kind::UnknownTopicId => ServiceError::fixed(kind, "a topic to hold is deleted"),
-                    _ => ServiceError::explained(kind),
-                },
-            )?;
+            let key = TopicKey::Id(topic);
+            let topic = resolver.topic(AclOperation::Read, key);
+            let topic = topic.map_err(|kind| refused_hold(resolver, key, kind))?;
             if is_internal(&topic) {
                 let message = format!("the records of {} cannot be held", topic.name);
                 return Err(ServiceError::new(Kind::InvalidTopic, message));
@@ -166,6 +164,22 @@ impl Service {
     }
 }
 
+/// The error for a topic that cannot be held. It has the name only for a caller that may describe the topic.
+fn refused_hold(resolver: Resolver<'_>, key: TopicKey<'_>, kind: Kind) -> ServiceError {
+    match (kind, resolver.quiet().topic(AclOperation::Describe, key)) {
+        (Kind::UnknownTopicId, _) => {
+            ServiceError::fixed(kind, "a topic to hold, or its alias, is deleted")
+        }
+        (Kind::TopicDenied, Ok(topic)) => {
+            ServiceError::new(kind, format!("this needs READ on topic {}", topic.name))
+        }
+        (Kind::TopicDenied, Err(_)) => {
+            ServiceError::fixed(kind, "this needs READ on each of its topics; see `ottla acl list`")
+        }
+        _ => ServiceError::explained(kind),
+    }
+}
+
 /// The stored form of a transactional id, after a check of a right on it.
 fn owner_id(
     access: Access<'_>,
@@ -173,6 +187,11 @@ fn owner_id(
     name: &str,
 ) -> Result<TransactionalId, ServiceError> {
     transactional_id(access, operation, name).map_err(|kind| match kind {
+        // An opening begins with a read.
+        Kind::TransactionalIdDenied if operation == AclOperation::Describe => ServiceError::fixed(
+            kind,
+            "this needs WRITE on the transactional id, or DESCRIBE only to look at it",
+        ),
         Kind::TransactionalIdDenied => {
             ServiceError::new(kind, format!("this needs {operation} on the transactional id"))
         }
