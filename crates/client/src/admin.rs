@@ -24,6 +24,9 @@ use crate::http::{self, HttpAnswer, percent_encoded};
 use crate::ports::PortKind;
 use crate::wrong_port::wrong_port;
 
+/// The beginning of the error of a node whose API lacks a path.
+const UNKNOWN_OPERATION: &str = "no such operation";
+
 /// The time for an answer: a node may have to wait for an election.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -146,6 +149,10 @@ impl NodeClient {
             match error["message"].as_str() {
                 Some(message) if answer.status == Some(400) => {
                     return Err(Failure::of_usage(&printable(message)));
+                }
+                Some(message) if message.starts_with(UNKNOWN_OPERATION) => {
+                    let advice = "the node runs an earlier release: upgrade the cluster";
+                    answer.body = format!("{UNKNOWN_OPERATION}; {advice}\n").into_bytes();
                 }
                 Some(message) => answer.body = format!("{message}\n").into_bytes(),
                 None if answer.status == Some(404) => return Ok(None),

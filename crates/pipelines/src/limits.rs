@@ -53,6 +53,9 @@ pub const BATCH_BYTES: usize = 1_000_000;
 /// A round takes no more work once it writes this much. It bounds the memory, and the delay of the next round.
 pub const ROUND_BYTES: usize = 8 << 20;
 
+/// Under a quota, a round writes what that allows in this time. So progress is steady, and a lost round wastes little.
+pub const ROUND_QUOTA_TIME: Duration = Duration::from_secs(2);
+
 /// The decisions of a round, also of those that write nothing.
 pub const ROUND_DECISIONS_MAX: usize = 50_000;
 
@@ -120,6 +123,12 @@ pub const JOB_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The pause between two looks at the lease, the documents and the groups of the workers.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The groups of a stage without tasks are in one of so many looks. Only the count of its workers needs them.
+pub const IDLE_STAGE_LOOKS: u64 = 4;
+
+/// An engine fails once it is fenced this often without any progress. Each change by an operator fences it once.
+pub const FRUITLESS_SESSIONS_MAX: u32 = 3;
 
 /// The least time between two checkpoints of the job.
 pub const HEALTH_INTERVAL: Duration = Duration::from_secs(2);

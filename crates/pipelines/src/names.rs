@@ -17,6 +17,15 @@ impl<'a> PipelineNames<'a> {
         Some(Self(name.strip_prefix(PREFIX)?.split_once('.')?.0))
     }
 
+    /// The pipeline whose state, history, tasks or results a topic has, by its name. No output may go there.
+    pub(crate) fn of_reserved_topic(topic: &'a str) -> Option<Self> {
+        let parts: Vec<&str> = topic.strip_prefix(PREFIX)?.split('.').collect();
+        match parts[..] {
+            [name, "state" | "history"] | [name, _, "tasks" | "results"] => Some(Self(name)),
+            _ => None,
+        }
+    }
+
     /// The pipeline of an engine's transactional id.
     pub fn of_transactional_id(id: &'a str) -> Option<Self> {
         Some(Self(id.strip_prefix(PREFIX)?.strip_suffix(ENGINE_SUFFIX)?))

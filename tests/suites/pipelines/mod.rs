@@ -1,6 +1,7 @@
 //! The rules of a pipeline's engine. The tests are their own workers, through the REST API.
 
 mod changes;
+mod guards;
 mod rules;
 mod tenants;
 mod timeouts;

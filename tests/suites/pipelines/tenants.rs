@@ -112,3 +112,57 @@ async fn a_tenant_has_its_own_pipeline_which_ends_with_its_namespace() -> Result
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn a_limit_leaves_no_topics_and_the_owner_of_a_topic_sees_who_holds_it() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-limits")?;
+    let server = start_with_acls(&scratch).await?;
+    server.ask("namespace create red --limit partitions=6").await?;
+    server.ask_as_client("topic create prices").await?;
+    server.ask("alias create orders prices --from default --namespace red").await?;
+    let admin = TestedPipeline::of_user(&server, ADMIN);
+    let red = TestedPipeline { admin: admin.admin.header("ottla-namespace", "red"), ..admin };
+    let plan = json!({"definition": chain(), "validateOnly": true});
+    let planned = red.admin.put("/v1/pipeline", &plan).await?.text();
+    ensure!(planned.contains("its limit partitions=6"), "{planned}");
+    server.ask("namespace alter red --set partitions=99 --set transactional.ids=0").await?;
+    let wait = Wait::new("the new limits", SOON);
+    while !red.try_apply(&chain()).await?.text().contains("its limit transactional.ids=0") {
+        wait.pause().await?;
+    }
+    let topics = server.ask_as_client("topic list --namespace red").await?;
+    ensure!(!topics.contains("pipeline."), "{topics}");
+
+    server.ask("namespace alter red --set transactional.ids=1").await?;
+    while red.try_apply(&chain()).await?.status != 200 {
+        wait.pause().await?;
+    }
+    let (_, described, _) = server.run_beside("topic describe prices --storage").await?;
+    ensure!(described.contains("transactional id pipeline.p.engine  red"), "{described}");
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_low_quota_makes_the_rounds_small() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-quota")?;
+    let (server, pipeline) = start(&scratch).await?;
+    let record = json!({"value": "x".repeat(10_000), "partition": 0});
+    for _ in 0..4 {
+        pipeline.produce("orders", vec![record.clone(); 50].into()).await?;
+    }
+    server
+        .ask_as_client("quota set --name client-id=ottla-pipeline producer_byte_rate=20000")
+        .await?;
+    pipeline.apply(&chain()).await?;
+    let wait = Wait::new("the first commit", SOON);
+    while pipeline.status().await?["counts"]["running"] == 0 {
+        wait.pause().await?;
+    }
+    let status = pipeline.status().await?;
+    ensure!(status["counts"]["running"].as_u64() < Some(50), "{status}");
+    scratch.done();
+    Ok(())
+}

@@ -1,5 +1,7 @@
 //! A time-out runs only while a worker has the task.
 
+use kafka_protocol::messages::MetadataRequest;
+use ottla_test_kit::share::requests::{self, SessionRequests};
 use ottla_tests::raw::RawClient;
 
 use super::*;
@@ -130,6 +132,44 @@ async fn a_deleted_task_returns_without_an_attempt_and_an_idle_pipeline_commits_
     ensure!(pipeline.tasks("a", 1).await? == task);
     pipeline.succeed(&task[0], 1).await?;
     pipeline.until("/counts/completed", 1).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn share_consumers_divide_one_batch_of_tasks_and_count_as_workers_of_an_idle_stage()
+-> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-share")?;
+    let (server, pipeline) = start(&scratch).await?;
+    pipeline.apply(&chain()).await?;
+    let mut client = RawClient::connect(&server.bootstrap()).await?;
+    let join = requests::join("pipeline.p.a.queue", "ada", "pipeline.p.a.tasks");
+    let wait = Wait::new("a member", SOON);
+    while client.call(1, &join).await?.error_code != 0 {
+        wait.pause().await?;
+    }
+    pipeline.until("/stages/0/workers", 1).await?;
+
+    pipeline.order(0..20).await?;
+    pipeline.tasks("a", 20).await?;
+    let topics = client.call(12, &MetadataRequest::default().with_topics(None)).await?.topics;
+    let tasks = topics.iter().find(|topic| {
+        topic.name.as_ref().is_some_and(|name| name.as_str() == "pipeline.p.a.tasks")
+    });
+    let id = tasks.context("no task topic")?.topic_id;
+    for (offset, member) in (0..).zip(["ada", "bob"]) {
+        let mut session = SessionRequests::new("pipeline.p.a.queue", member, id);
+        let acquired = loop {
+            let fetched = client.call(1, &session.fetch(500, &[])).await?;
+            let partitions = fetched.responses.into_iter().flat_map(|topic| topic.partitions);
+            if let Some(acquired) = partitions.flat_map(|found| found.acquired_records).next() {
+                break acquired;
+            }
+            wait.pause().await?;
+        };
+        ensure!(acquired.first_offset == offset && acquired.last_offset == offset, "{acquired:?}");
+    }
     scratch.done();
     Ok(())
 }

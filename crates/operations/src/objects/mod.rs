@@ -2,6 +2,7 @@
 
 mod inspect;
 mod listing;
+mod topic_holders;
 mod topic_storage;
 
 pub use inspect::{InspectError, ObjectReport, RunReport, inspect};
@@ -9,4 +10,5 @@ pub use listing::{
     LevelLine, ObjectLine, OrphanLine, TopicLine, UsageReport, Verification, list, orphans, usage,
     verify,
 };
-pub use topic_storage::{TopicLevel, topic_storage};
+pub use topic_holders::TopicHolder;
+pub use topic_storage::{TopicLevel, TopicStorageReport, topic_storage};

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::{ExtentTotals, KnownObject};
-use ottla_model::{ObjectId, TopicId};
+use ottla_model::{NamespaceName, ObjectId, TopicId};
 use serde::Serialize;
 
+use super::topic_holders::{TopicHolder, topic_holders};
 use crate::access::{ControlAccess, pages};
 use crate::error::OperationError;
 
@@ -25,14 +26,23 @@ pub struct TopicLevel {
     pub dead_bytes: u64,
 }
 
-/// Sums a topic's records by level. `None`: no topic has this name.
+/// The places of a topic's records, and the reasons why they stay.
+#[derive(Debug)]
+pub struct TopicStorageReport {
+    /// Its records by level.
+    pub levels: Vec<TopicLevel>,
+    /// Their holders.
+    pub holders: Vec<TopicHolder>,
+}
+
+/// Sums a topic's records by level, and lists their holders. `None`: no topic has this name.
 ///
 /// # Errors
 /// When the control plane or the store does not answer.
 pub async fn topic_storage(
     access: &ControlAccess,
     name: &str,
-) -> Result<Option<Vec<TopicLevel>>, OperationError> {
+) -> Result<Option<TopicStorageReport>, OperationError> {
     let mut objects = access.objects().await?;
     objects.retain(|object| object.extents > 0);
     let topics = access.topics().await?;
@@ -40,7 +50,10 @@ pub async fn topic_storage(
     let Some(topic) = topics.iter().find(|topic| topic.name.as_str() == names[0]) else {
         return Ok(None);
     };
-    Ok(Some(levels(&objects, &extents_of(access, topic.topic, &objects).await?)))
+    let levels = levels(&objects, &extents_of(access, topic.topic, &objects).await?);
+    let namespace = NamespaceName::of_stored(topic.name.as_str());
+    let holders = topic_holders(access, topic.topic, &namespace).await?;
+    Ok(Some(TopicStorageReport { levels, holders }))
 }
 
 /// The extents of a topic in each object that has some.

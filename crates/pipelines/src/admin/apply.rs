@@ -5,14 +5,15 @@ use ottla_control_api::JobStatus;
 use ottla_format::command::WorkOwner;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::owned::{OwnedChange, OwnedHold, OwnedOutcome, OwnedVersion};
-use ottla_service::{Caller, OwnedJobChange};
+use ottla_service::{Caller, OwnedJobChange, ServiceErrorKind};
 
+use super::topics::OwnTopic;
 use super::{Pipelines, change_job, give_up, take_over, topics};
 use crate::definition::{PipelineDefinition, PipelineStart};
 use crate::engine::CLIENT_ID;
-use crate::error::{PipelineError, PipelineResult};
+use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::limits::{STAGE_NAMES_MAX, VERSIONS_MAX};
-use crate::log::PipelineAccess;
+use crate::log::{PipelineAccess, check_no_loop, check_output};
 use crate::names::PIPELINE_KIND;
 use crate::reports::{AppliedPipeline, PipelineChange};
 use crate::stored::{
@@ -59,19 +60,20 @@ impl Pipelines {
         if job.is_none() {
             self.service.check_owned_job_room(caller, PIPELINE_KIND).await?;
         }
+        Box::pin(check_foreign_topics(access, definition, validate_only)).await?;
+        // A new state topic would not have the instances.
+        if let Some(documents) = &present {
+            Box::pin(access.state(documents)).await?;
+        }
+        Box::pin(topics::create(access, &missing, true)).await?;
         if validate_only {
             return Ok(planned);
         }
-        check_foreign_topics(access, definition).await?;
-        Box::pin(topics::prepare(access, definition, missing)).await?;
-        let is_own = has_owner && owner.is_some_and(|owner| owner.principal == caller.principal);
         if present.is_none() {
-            Box::pin(create(access, definition)).await?;
-            // The job of deleted documents may be about to delete itself.
-            change_job(access, OwnedJobChange::Delete).await?;
-            change_job(access, OwnedJobChange::Create).await?;
-            return Ok(planned);
+            return Box::pin(create_whole(access, definition, &missing)).await.map(|()| planned);
         }
+        Box::pin(topics::prepare(access, definition, &missing)).await?;
+        let is_own = has_owner && owner.is_some_and(|owner| owner.principal == caller.principal);
         // First, so that the new version never runs with the rights of another user.
         if !is_own {
             Box::pin(become_owner(access, job.as_ref())).await?;
@@ -114,32 +116,59 @@ fn check_rights(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> 
     Ok(())
 }
 
-/// Checks that the source and the named topics of outputs exist.
+/// Checks the source and the named topics of outputs. `may_be_missing`: the caller's plan may create them first.
 async fn check_foreign_topics(
     access: PipelineAccess<'_>,
     definition: &PipelineDefinition,
+    may_be_missing: bool,
 ) -> PipelineResult<()> {
-    let missing = |path: &str, topic: &str| {
-        PipelineError::invalid(format!("{path}: {}", access.missing(topic)))
-    };
+    let invalid = |path: &str, reason: String| PipelineError::invalid(format!("{path}: {reason}"));
     let source = access.find_topic(&definition.source).await?;
-    if ottla_service::is_internal(&*source.ok_or_else(|| missing("source", &definition.source))?) {
-        return Err(PipelineError::invalid(
-            "source: the records of an internal topic cannot be held",
-        ));
+    match &source {
+        Some(source) => access.check_source(source).map_err(|reason| invalid("source", reason))?,
+        None if may_be_missing => {}
+        None => return Err(invalid("source", access.missing(&definition.source).message)),
     }
     for (position, stage) in definition.stages.iter().enumerate() {
         for (index, output) in stage.outputs.iter().enumerate() {
             let Some(name) = &output.topic else { continue };
             let path = format!("stages[{position}].outputs[{index}].topic");
-            let topic = access.find_topic(name).await?.ok_or_else(|| missing(&path, name))?;
-            if ottla_service::is_internal(&topic) {
-                return Err(PipelineError::invalid(format!("{path}: {name} is an internal topic")));
+            let topic = match access.find_topic(name).await? {
+                Some(topic) => topic,
+                None if may_be_missing => continue,
+                None => return Err(invalid(&path, access.missing(name).message)),
+            };
+            check_output(&topic).map_err(|reason| invalid(&path, reason))?;
+            if let Some(source) = &source {
+                check_no_loop(source, &topic).map_err(|reason| invalid(&path, reason))?;
             }
             access.target(&topic).await?;
         }
     }
     Ok(())
+}
+
+/// Creates the topics, the documents and the job. A refusal by a limit leaves none of these topics.
+async fn create_whole(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+    missing: &[OwnTopic],
+) -> PipelineResult<()> {
+    let mut created = Box::pin(topics::prepare(access, definition, missing)).await;
+    if created.is_ok() {
+        created = Box::pin(create(access, definition)).await;
+    }
+    let over_limit = PipelineErrorKind::Service(ServiceErrorKind::PolicyViolation);
+    // Another request may have created the pipeline with these topics.
+    if created.as_ref().is_err_and(|error| error.kind == over_limit)
+        && access.read_owned(WRITER_KEY).await.is_ok_and(|owned| !owned.version.exists())
+    {
+        Box::pin(topics::remove_new(access, missing)).await;
+    }
+    created?;
+    // The job of deleted documents may be about to delete itself.
+    change_job(access, OwnedJobChange::Delete).await?;
+    change_job(access, OwnedJobChange::Create).await
 }
 
 /// The progress after an update.

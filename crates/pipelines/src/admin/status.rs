@@ -101,6 +101,7 @@ fn status_of(documents: &PipelineDocuments, job: Option<&JobStatus>) -> Pipeline
 }
 
 fn stage_status(stage: &StageProgress, health: Option<&StageHealth>) -> StageStatus {
+    let workers = health.map_or(0, |health| health.workers);
     let health = health.filter(|_| stage.issued > 0);
     let working = health.map_or(0, |health| health.working.min(stage.issued));
     StageStatus {
@@ -114,7 +115,7 @@ fn stage_status(stage: &StageProgress, health: Option<&StageHealth>) -> StageSta
         refused: stage.refused,
         ignored: stage.ignored,
         last_refusal: stage.last_refusal.clone(),
-        workers: health.map_or(0, |health| health.workers),
+        workers,
         unserved_since: health.and_then(|health| health.unserved_since),
     }
 }

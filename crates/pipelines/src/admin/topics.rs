@@ -107,14 +107,14 @@ pub(super) async fn missing(
     Ok(lacking.collect())
 }
 
-/// Creates and grows topics, and lets the groups of each stage begin with its first task.
-pub(super) async fn prepare(
+/// Creates and grows topics, or only checks that the caller may and that they fit the limits together.
+pub(super) async fn create(
     access: PipelineAccess<'_>,
-    definition: &PipelineDefinition,
-    topics: Vec<OwnTopic>,
+    topics: &[OwnTopic],
+    validate_only: bool,
 ) -> PipelineResult<()> {
-    let PipelineAccess { service, caller, names } = access;
-    let options = TopicChangeOptions::default();
+    let PipelineAccess { service, caller, .. } = access;
+    let options = TopicChangeOptions { validate_only, ..TopicChangeOptions::default() };
     let bytes_max = RECORD_BYTES_MAX.to_string();
     let (short, absent): (Vec<&OwnTopic>, Vec<&OwnTopic>) =
         topics.iter().partition(|topic| topic.exists);
@@ -151,6 +151,24 @@ pub(super) async fn prepare(
             PipelineError::during(&format!("add partitions to {}", short[index].name), error)
         })?;
     }
+    Ok(())
+}
+
+/// Deletes the topics that did not exist before a refused creation, as far as the caller may.
+pub(super) async fn remove_new(access: PipelineAccess<'_>, topics: &[OwnTopic]) {
+    let new = topics.iter().filter(|topic| !topic.exists);
+    let deletions = new.map(|topic| TopicDeletion { name: Some(&topic.name), id: TopicId::ZERO });
+    access.service.delete_topics(access.caller, deletions.collect(), Duration::ZERO).await;
+}
+
+/// Creates and grows topics, and lets the groups of each stage begin with its first task.
+pub(super) async fn prepare(
+    access: PipelineAccess<'_>,
+    definition: &PipelineDefinition,
+    topics: &[OwnTopic],
+) -> PipelineResult<()> {
+    Box::pin(create(access, topics, false)).await?;
+    let names = access.names;
     let mut stages: Vec<&str> = definition.stages.iter().map(|stage| stage.name.as_str()).collect();
     stages.extend(topics.iter().filter_map(|topic| topic.stage.as_deref()));
     stages.sort_unstable();

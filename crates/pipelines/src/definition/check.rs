@@ -8,6 +8,7 @@ use crate::limits::{
     DEFINITION_BYTES_MAX, EVENT_TYPES_MAX, NAME_BYTES_MAX, OUTPUTS_MAX, RETRIES_MAX, RUNNING_MAX,
     STAGES_MAX, TASK_PARTITIONS_MAX, TIMEOUT_MS_MIN, WAIT_MS_MAX,
 };
+use crate::names::PipelineNames;
 
 impl PipelineDefinition {
     /// Checks all that needs no cluster.
@@ -85,6 +86,8 @@ impl PipelineDefinition {
             "an internal output has no topic: remove one of the two"
         } else if *topic == self.source {
             "it is the source, so each instance would start another one"
+        } else if PipelineNames::of_reserved_topic(topic).is_some() {
+            "it has the state, the history, the tasks or the results of a pipeline: name another topic"
         } else {
             return Ok(());
         };

@@ -7,7 +7,7 @@ use ottla_service::{ClientTopic, ServiceErrorKind};
 
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{HISTORY_TARGET, STATE_TARGET, TargetTopics};
-use crate::log::PipelineAccess;
+use crate::log::{PipelineAccess, check_no_loop, check_output};
 use crate::stored::PipelineDocuments;
 
 /// A topic that an engine reads.
@@ -64,16 +64,30 @@ impl EngineLayout {
             .collect();
         let all: Vec<&str> = written.iter().chain(&read).map(String::as_str).collect();
         let mut found = access.find_topics(&all).await?.into_iter();
+        let mut outputs = Vec::new();
         for name in &written {
             let topic = found.next().flatten().ok_or_else(|| access.missing(name))?;
             targets.topics.push(access.target(&topic).await?);
+            // An alias can lead to another topic than it did when the pipeline was applied.
+            if !name.starts_with(&names.prefix()) {
+                check_output(&topic).map_err(PipelineError::conflict)?;
+                outputs.push(topic);
+            }
         }
         let mut results = BTreeMap::new();
         for (slot, name) in slots.into_iter().zip(&read) {
             results.insert(slot, readable(access, name, found.next().flatten())?);
         }
         let name = &documents.present().definition.source;
-        let source = access.find_topic(name).await.and_then(|topic| readable(access, name, topic));
+        let source = access.find_topic(name).await.and_then(|topic| {
+            if let Some(source) = &topic {
+                access.check_source(source).map_err(PipelineError::conflict)?;
+                for output in &outputs {
+                    check_no_loop(source, output).map_err(PipelineError::conflict)?;
+                }
+            }
+            readable(access, name, topic)
+        });
         Ok(Self { source: source.map_err(|error| error.message), results, targets })
     }
 }

@@ -28,10 +28,10 @@ use self::session::EngineSession;
 use self::watch::{EngineBoard, EngineWatch};
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::judge::ResultPlace;
-use crate::limits::JOB_INTERVAL;
+use crate::limits::{FRUITLESS_SESSIONS_MAX, JOB_INTERVAL};
 use crate::log::{PipelineAccess, PipelineWriter};
 use crate::names::{PIPELINE_KIND, PipelineNames};
-use crate::stored::WriterMark;
+use crate::stored::{PipelineProgress, WriterMark};
 
 /// The client id of engines, for quotas.
 pub(crate) const CLIENT_ID: &str = "ottla-pipeline";
@@ -45,7 +45,12 @@ pub fn pipeline_job(service: Weak<Service>) -> JobKind {
     let memory = Arc::<AtomicUsize>::default();
     JobKind::new(terms, move |progress| PipelineJob {
         service: Weak::clone(&service),
-        lasting: LastingParts { progress, memory: Arc::clone(&memory), rejected: BTreeMap::new() },
+        lasting: LastingParts {
+            progress,
+            memory: Arc::clone(&memory),
+            rejected: BTreeMap::new(),
+            fences: FruitlessFences::default(),
+        },
     })
 }
 
@@ -61,12 +66,35 @@ struct LastingParts {
     memory: Arc<AtomicUsize>,
     /// The results with an output that its topic has rejected, each with the reason.
     rejected: BTreeMap<ResultPlace, String>,
+    fences: FruitlessFences,
+}
+
+/// The sessions that were fenced since the stored progress has last changed.
+#[derive(Default)]
+struct FruitlessFences {
+    progress: Option<PipelineProgress>,
+    count: u32,
+}
+
+impl FruitlessFences {
+    fn note_start(&mut self, progress: &PipelineProgress) {
+        if self.progress.as_ref() != Some(progress) {
+            *self = Self { progress: Some(progress.clone()), count: 0 };
+        }
+    }
+
+    /// Returns whether the engine counts as failing.
+    fn note_fence(&mut self) -> bool {
+        self.count = self.count.saturating_add(1);
+        self.count >= FRUITLESS_SESSIONS_MAX
+    }
 }
 
 #[async_trait]
 impl Job for PipelineJob {
     fn stand_by(&mut self) {
         self.lasting.rejected.clear();
+        self.lasting.fences = FruitlessFences::default();
     }
 
     async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
@@ -85,7 +113,14 @@ impl Job for PipelineJob {
             // The runner asks for the lease before the next step, so a replaced engine does not fence its successor.
             Err(error) if error.is_fenced() => {
                 tracing::info!(job = %definition.name, %error, "the engine of a pipeline was fenced");
-                Ok(JobStep::Idle)
+                if !self.lasting.fences.note_fence() {
+                    return Ok(JobStep::Idle);
+                }
+                Err(JobError::Failed(format!(
+                    "the engine keeps restarting without a commit ({error}): check the latency of writes, \
+                     and that no other producer uses the transactional id {}",
+                    names.transactional_id()
+                )))
             }
             Err(PipelineError { kind: PipelineErrorKind::Service(_), message }) => {
                 Err(JobError::Failed(message))
@@ -111,6 +146,9 @@ async fn work(
     if !run.acquire(run.job()).await.is_ok_and(|answer| answer.lease().is_some()) {
         return Ok(());
     }
+    lasting.fences.note_start(&documents.progress);
+    // First, because its error has another remedy than those of the other topics.
+    access.state(&documents).await?;
     let layout = EngineLayout::find(access, &documents).await?;
     let board = EngineBoard::default();
     let watch = EngineWatch {
@@ -119,6 +157,7 @@ async fn work(
         documents: documents.clone(),
         layout: layout.clone(),
         mark,
+        progress: lasting.progress.clone(),
     };
     let mut session =
         Box::pin(EngineSession::start(access, writer, documents, layout, lasting)).await?;
@@ -126,5 +165,24 @@ async fn work(
         biased;
         never = Box::pin(watch.run(run)) => never,
         ended = Box::pin(session.run(&board)) => ended,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_model::TopicId;
+
+    use super::*;
+    use crate::stored::TopicPositions;
+
+    #[test]
+    fn an_engine_that_is_fenced_again_and_again_fails_until_it_commits() {
+        let mut progress = PipelineProgress::new(TopicId(1), TopicPositions::new(TopicId(2)));
+        let mut fences = FruitlessFences::default();
+        for (floor, is_failing) in [(0, false), (0, false), (0, true), (0, true), (1, false)] {
+            progress.floor = floor;
+            fences.note_start(&progress);
+            assert_eq!(fences.note_fence(), is_failing);
+        }
     }
 }

@@ -22,7 +22,7 @@ use crate::judge::{
 };
 use crate::limits::{
     BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, PROCESS_INSTANCE_BYTES_MAX,
-    REJECTED_RESULTS_MAX, ROUND_DECISIONS_MAX, ROUND_READS_MAX,
+    REJECTED_RESULTS_MAX, ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
 };
 use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
 use crate::stored::{
@@ -114,8 +114,9 @@ impl<'a> EngineSession<'a> {
         loop {
             self.lasting.progress.note();
             self.set_time();
-            if let Some(end) = board.exchange(&mut self.judge, self.inputs.source_error.as_deref())
-            {
+            // The first round always commits. Until then, a report would hide the failure of the last session.
+            let source_error = self.inputs.source_error.as_deref();
+            if let Some(end) = board.exchange(&mut self.judge, source_error, self.holds.is_some()) {
                 return end;
             }
             let is_memory_short = self.count_memory() > PROCESS_INSTANCE_BYTES_MAX;
@@ -170,7 +171,9 @@ impl<'a> EngineSession<'a> {
     async fn decide(&mut self, is_memory_short: bool) -> PipelineResult<()> {
         let mut reads = 0;
         let mut decisions = 0;
-        while decisions < ROUND_DECISIONS_MAX && self.judge.has_round_room() {
+        let allowance = self.access.service.produce_allowance(self.access.caller, ROUND_QUOTA_TIME);
+        let bytes_max = allowance.map_or(ROUND_BYTES, |bytes| bytes.clamp(1, ROUND_BYTES));
+        while decisions < ROUND_DECISIONS_MAX && self.judge.has_round_room(bytes_max) {
             match self.decide_one(is_memory_short) {
                 Ok(false) => break,
                 Ok(true) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_env::delay;
 use ottla_groups::GroupError;
-use ottla_jobs::JobRun;
+use ottla_jobs::{JobProgress, JobRun};
 use ottla_service::records::is_transient;
 use ottla_service::{GroupOverview, ServiceErrorKind};
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use super::CLIENT_ID;
 use super::layout::EngineLayout;
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::judge::{LaneSighting, PipelineJudge, StageSighting, TaskHolder};
-use crate::limits::{HEALTH_INTERVAL, WATCH_INTERVAL};
+use crate::limits::{HEALTH_INTERVAL, IDLE_STAGE_LOOKS, WATCH_INTERVAL};
 use crate::log::PipelineAccess;
 use crate::reports::EngineHealth;
 use crate::stored::{self, PipelineDocuments, TopicPositions, WRITER_KEY, WriterMark};
@@ -48,12 +48,13 @@ impl EngineBoard {
         &self,
         judge: &mut PipelineJudge,
         source_error: Option<&str>,
+        has_committed: bool,
     ) -> Option<PipelineResult<()>> {
         let mut news = self.0.lock();
         for (slot, sighting) in std::mem::take(&mut news.sightings) {
             judge.observe(slot, &sighting);
         }
-        if std::mem::take(&mut news.is_snapshot_wanted) {
+        if has_committed && std::mem::take(&mut news.is_snapshot_wanted) {
             let progress = &judge.documents.progress;
             let stages = judge.stage_health();
             let busy = stages.iter().filter(|(_, stage)| stage.waiting + stage.working > 0);
@@ -71,6 +72,15 @@ impl EngineBoard {
     }
 }
 
+/// The state of the watch between two looks.
+#[derive(Default)]
+struct EarlierLooks {
+    count: u64,
+    saved_at: Option<Instant>,
+    /// The members of each stage's groups, by slot.
+    members: BTreeMap<usize, u32>,
+}
+
 pub(super) struct EngineWatch<'a> {
     pub access: PipelineAccess<'a>,
     pub board: &'a EngineBoard,
@@ -78,16 +88,17 @@ pub(super) struct EngineWatch<'a> {
     pub documents: PipelineDocuments,
     pub layout: EngineLayout,
     pub mark: WriterMark,
+    pub progress: JobProgress,
 }
 
 impl EngineWatch<'_> {
     /// Never returns. It asks the loop to end the session, so that no round is cut off.
     pub async fn run(&self, run: &mut JobRun) -> PipelineResult<()> {
-        let mut saved_at = None;
+        let mut earlier = EarlierLooks::default();
         let end = loop {
             self.board.0.lock().is_snapshot_wanted = true;
             delay(WATCH_INTERVAL).await;
-            match self.look(run, &mut saved_at).await {
+            match self.look(run, &mut earlier).await {
                 Ok(true) => {}
                 Ok(false) => break Ok(()),
                 Err(PipelineError { kind: PipelineErrorKind::Service(kind), .. })
@@ -100,7 +111,7 @@ impl EngineWatch<'_> {
     }
 
     /// Returns whether the session continues.
-    async fn look(&self, run: &mut JobRun, saved_at: &mut Option<Instant>) -> PipelineResult<bool> {
+    async fn look(&self, run: &mut JobRun, earlier: &mut EarlierLooks) -> PipelineResult<bool> {
         let access = self.access;
         // The commits have their own fence, so the session outlasts a control plane that does not answer.
         let Ok(answer) = run.acquire(run.job()).await else { return Ok(true) };
@@ -120,14 +131,13 @@ impl EngineWatch<'_> {
         {
             return Ok(false);
         }
-        let Some(snapshot) = self.board.0.lock().snapshot.take() else { return Ok(true) };
-        for slot in self.layout.results.keys().copied() {
-            let sighting = match snapshot.busy.contains(&slot) {
-                true => self.sighting(&self.documents.progress.stages[slot].name).await?,
-                false => StageSighting::default(),
-            };
-            self.board.0.lock().sightings.insert(slot, sighting);
+        // The loop may wait for a quota for longer than a job may stand still.
+        if access.service.produce_allowance(access.caller, WATCH_INTERVAL).is_some() {
+            self.progress.note();
         }
+        let Some(snapshot) = self.board.0.lock().snapshot.take() else { return Ok(true) };
+        self.look_at_stages(&snapshot.busy, earlier).await?;
+        let saved_at = &mut earlier.saved_at;
         if saved_at.is_none_or(|time| time.elapsed() >= HEALTH_INTERVAL) {
             let health = EngineHealth {
                 source_lag: self.source_lag(&snapshot.source).await,
@@ -142,6 +152,25 @@ impl EngineWatch<'_> {
             }
         }
         Ok(true)
+    }
+
+    async fn look_at_stages(
+        &self,
+        busy: &[usize],
+        earlier: &mut EarlierLooks,
+    ) -> PipelineResult<()> {
+        let includes_idle = earlier.count.is_multiple_of(IDLE_STAGE_LOOKS);
+        earlier.count += 1;
+        for slot in self.layout.results.keys().copied() {
+            let members = earlier.members.entry(slot).or_default();
+            let sighting = match includes_idle || busy.contains(&slot) {
+                true => self.sighting(&self.documents.progress.stages[slot].name).await?,
+                false => StageSighting { members: *members, lanes: Vec::new() },
+            };
+            *members = sighting.members;
+            self.board.0.lock().sightings.insert(slot, sighting);
+        }
+        Ok(())
     }
 
     async fn source_lag(&self, positions: &TopicPositions) -> u64 {

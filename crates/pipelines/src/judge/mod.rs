@@ -43,7 +43,7 @@ pub(crate) use self::workers::{LaneSighting, StageSighting, TaskHolder};
 pub(crate) use self::writes::{
     HISTORY_TARGET, RoundWrites, STATE_TARGET, TargetPartition, TargetTopic, TargetTopics,
 };
-use crate::limits::{ROUND_BYTES, RUNNING_GUARANTEED};
+use crate::limits::RUNNING_GUARANTEED;
 use crate::messages::{LogRecord, is_of_type, source_json};
 use crate::reports::{InstanceEventKind, StageHealth};
 use crate::stored::{
@@ -111,8 +111,8 @@ struct OpenInstance {
 
 impl PipelineJudge {
     /// Whether the round can take another decision.
-    pub fn has_round_room(&self) -> bool {
-        self.writes.bytes() + self.instances.changed_bytes() < ROUND_BYTES
+    pub fn has_round_room(&self, bytes_max: usize) -> bool {
+        self.writes.bytes() + self.instances.changed_bytes() < bytes_max
     }
 
     /// Whether another instance may run. `is_memory_short`: the engines of this process have used up theirs.

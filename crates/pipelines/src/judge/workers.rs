@@ -5,7 +5,7 @@
 //! | A task is | When | Its time-out |
 //! | --- | --- | --- |
 //! | waiting | no other row applies | does not run |
-//! | held | the share group has locked it | runs, and ends with the lock |
+//! | held | it is the first locked one of its partition, and the share group answers nothing | runs, and ends with the lock |
 //! | held | a member has its partition, and has skipped it, or would answer it next and answers nothing | runs, and ends when the member leaves |
 //! | taken | a group's offset has passed it, or a worker has reported its start | runs |
 //! | taken | a reader without these groups has answered a later task of its partition | runs |
@@ -59,6 +59,16 @@ struct TaskLane {
     passed: i64,
     /// The offset behind the last task with a result.
     answered: i64,
+    /// The offset behind its last task.
+    end: i64,
+    first_locked: Option<FirstLockedTask>,
+}
+
+/// The only locked task of a partition that can time out. A worker may merely have prefetched the others.
+struct FirstLockedTask {
+    offset: i64,
+    /// The ends of all partitions when it became the first. Its worker has fetched no later task with it.
+    ends: Vec<i64>,
 }
 
 /// The tasks of one stage.
@@ -73,6 +83,8 @@ pub(super) struct StageTasks {
     members: u32,
     /// Whether a result has arrived since the last look.
     has_heard: bool,
+    /// The results since then that answer no present task, such as those of repeated deliveries.
+    stale_results: u64,
     unserved_since: Option<i64>,
 }
 
@@ -90,7 +102,10 @@ impl StageTasks {
     /// Adds a waiting task. Returns false if its record is in an earlier topic of the same name.
     pub fn add(&mut self, place: TaskPlace, instance: InstanceId, timeout_ms: u64) -> bool {
         let task = LaneTask { instance, timeout_ms: timeout_ms.cast_signed() };
-        self.lane(place).map(|lane| lane.waiting.insert(place.offset, task)).is_some()
+        let Some(lane) = self.lane(place) else { return false };
+        lane.waiting.insert(place.offset, task);
+        lane.end = lane.end.max(place.offset.saturating_add(1));
+        true
     }
 
     /// Removes a task that is answered, or taken.
@@ -104,16 +119,24 @@ impl StageTasks {
     /// Any record has arrived in the stage's results.
     pub fn note_record(&mut self) {
         self.has_heard = true;
+        self.stale_results += 1;
     }
 
-    /// A worker has answered a task. So its next tasks in other partitions are a backlog, and not overdue.
+    /// A worker has answered a task. So the other tasks that it may have fetched are a backlog, and not overdue.
     pub fn note_answer(&mut self, place: TaskPlace, timers: &mut TaskTimers) {
+        self.stale_results = self.stale_results.saturating_sub(1);
         let Some(lane) = self.lane(place) else { return };
         lane.answered = lane.answered.max(place.offset.saturating_add(1));
-        let Some(member @ TaskHolder::Member(_)) = lane.holder.clone() else { return };
-        for lane in &mut self.lanes {
-            if !lane.held.is_empty() && lane.holder.as_ref() == Some(&member) {
-                lane.release_from(lane.answered, self.slot, timers);
+        let holder = lane.holder.clone();
+        for lane in self.lanes.iter_mut().filter(|lane| !lane.held.is_empty()) {
+            match &lane.first_locked {
+                Some(first) if place.offset < first.ends[place.partition as usize] => {
+                    lane.release_from(0, self.slot, timers);
+                }
+                None if lane.holder == holder => {
+                    lane.release_from(lane.answered, self.slot, timers);
+                }
+                _ => {}
             }
         }
     }
@@ -139,6 +162,8 @@ impl StageTasks {
         now: i64,
     ) -> Vec<(i64, InstanceId)> {
         let mut lost = Vec::new();
+        let has_stale_results = std::mem::take(&mut self.stale_results) > 0;
+        let ends: Vec<i64> = self.lanes.iter().map(|lane| lane.end).collect();
         for (lane, seen) in self.lanes.iter_mut().zip(&sighting.lanes) {
             let is_same_holder = match (&lane.holder, &seen.holder) {
                 (Some(TaskHolder::Locks(_)), Some(TaskHolder::Locks(_))) => true,
@@ -147,6 +172,11 @@ impl StageTasks {
             let passed =
                 seen.passed.unwrap_or(if seen.holder.is_none() { lane.answered } else { 0 });
             lane.passed = lane.passed.max(seen.passed.unwrap_or(0));
+            // A task at the delivery limit is passed. Its last worker gets the whole time-out.
+            let is_renewed = |first: &FirstLockedTask| has_stale_results || first.offset < passed;
+            if lane.first_locked.as_ref().is_some_and(is_renewed) {
+                lane.release_from(0, self.slot, timers);
+            }
             lane.held = lane.held.split_off(&passed);
             if !is_same_holder {
                 lane.release_from(0, self.slot, timers);
@@ -166,6 +196,7 @@ impl StageTasks {
                 start(&task);
                 lane.held.insert(offset, task);
             }
+            lane.note_first_locked(&ends);
         }
         lost
     }
@@ -194,7 +225,11 @@ impl TaskLane {
     fn held_below(&self) -> i64 {
         match self.holder {
             None => 0,
-            Some(TaskHolder::Locks(below)) => below.max(self.answered),
+            Some(TaskHolder::Locks(below)) => {
+                let first = self.held.keys().chain(self.waiting.keys()).next();
+                let locked = first.filter(|offset| **offset < below.max(self.answered));
+                locked.map_or(0, |offset| offset + 1)
+            }
             Some(TaskHolder::Member(_)) => {
                 let first = |tasks: &BTreeMap<i64, LaneTask>| {
                     tasks.range(self.answered..).next().map(|(offset, _)| *offset)
@@ -202,6 +237,15 @@ impl TaskLane {
                 let next = first(&self.held).or_else(|| first(&self.waiting));
                 next.map_or(self.answered, |offset| offset.saturating_add(1))
             }
+        }
+    }
+
+    fn note_first_locked(&mut self, ends: &[i64]) {
+        let has_locks = matches!(self.holder, Some(TaskHolder::Locks(_)));
+        let offset = self.held.keys().next().copied().filter(|_| has_locks);
+        if offset != self.first_locked.as_ref().map(|first| first.offset) {
+            self.first_locked =
+                offset.map(|offset| FirstLockedTask { offset, ends: ends.to_vec() });
         }
     }
 

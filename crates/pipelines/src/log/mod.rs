@@ -11,6 +11,7 @@ mod writer;
 
 use ottla_control_api::PartitionBounds;
 use ottla_control_api::topic_configs::SchemaValidation;
+use ottla_model::NamespaceName;
 use ottla_service::owned::OwnedDocuments;
 use ottla_service::{Caller, ClientTopic, Service, ServiceErrorKind, TopicKey};
 
@@ -19,7 +20,9 @@ pub(crate) use self::writer::{PipelineWriter, RoundFailure};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::TargetTopic;
 use crate::names::PipelineNames;
-use crate::stored::{PipelineDocuments, STATE_PARTITIONS};
+use crate::stored::{PipelineDocuments, RUNNING_PARTITION, STATE_PARTITIONS};
+
+const START_ANEW: &str = "run `ottla pipeline delete`, and then apply the pipeline again";
 
 /// One pipeline, for one caller.
 #[derive(Clone, Copy)]
@@ -86,11 +89,17 @@ impl PipelineAccess<'_> {
         match self.bounds(&name).await {
             Ok((topic, bounds)) if topic.id == documents.progress.state_topic => {
                 assert!(bounds.len() >= STATE_PARTITIONS as usize, "a topic never shrinks");
+                let start = bounds[RUNNING_PARTITION as usize].log_start.0;
+                if topic.settings.is_deletable && start > documents.progress.floor {
+                    return Err(PipelineError::conflict(format!(
+                        "the cleanup.policy of the topic {name} has deleted instances: {START_ANEW}"
+                    )));
+                }
                 Ok((topic, bounds))
             }
             Err(error) if error.kind != crate::PipelineErrorKind::NotFound => Err(error),
             _ => Err(PipelineError::conflict(format!(
-                "the topic {name} was deleted with the instances in it: delete the pipeline, and apply it again"
+                "the topic {name} was deleted with the instances in it: {START_ANEW}"
             ))),
         }
     }
@@ -116,6 +125,21 @@ impl PipelineAccess<'_> {
         })
     }
 
+    /// Checks the topic behind the name of the source, which may be an alias.
+    pub fn check_source(self, source: &ClientTopic) -> Result<(), String> {
+        if ottla_service::is_internal(source) {
+            return Err("the records of an internal topic cannot be held".to_owned());
+        }
+        let stored = local_name(source);
+        if !source.is_shared() && stored.starts_with(&self.names.prefix()) {
+            return Err(format!(
+                "{} is an alias of the pipeline's own topic {stored}",
+                source.name
+            ));
+        }
+        Ok(())
+    }
+
     pub fn missing(self, topic: &str) -> PipelineError {
         let remedy = match topic.starts_with(&self.names.prefix()) {
             true => "apply the pipeline again",
@@ -123,4 +147,32 @@ impl PipelineAccess<'_> {
         };
         PipelineError::not_found(format!("the topic {topic} does not exist: {remedy}"))
     }
+}
+
+/// Checks the topic behind the name that an output has, which may be an alias.
+pub(crate) fn check_output(topic: &ClientTopic) -> Result<(), String> {
+    let name = &topic.name;
+    if ottla_service::is_internal(topic) {
+        return Err(format!("{name} is an internal topic"));
+    }
+    match PipelineNames::of_reserved_topic(local_name(topic)).filter(|_| !topic.is_shared()) {
+        Some(owner) => Err(format!("{name} is a topic of the pipeline {}: name another", owner.0)),
+        None => Ok(()),
+    }
+}
+
+/// Checks that the source is not this topic of an output under another name.
+pub(crate) fn check_no_loop(source: &ClientTopic, output: &ClientTopic) -> Result<(), String> {
+    if source.id != output.id {
+        return Ok(());
+    }
+    Err(format!(
+        "{} and the source {} are one topic, so each instance would start another one",
+        output.name, source.name
+    ))
+}
+
+/// The name of a topic in its namespace, also behind an alias.
+fn local_name(topic: &ClientTopic) -> &str {
+    NamespaceName::split(topic.stored_name().as_str()).1
 }

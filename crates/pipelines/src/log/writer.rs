@@ -11,8 +11,8 @@ use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence};
 use ottla_service::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
 use ottla_service::records::NewRecord;
 use ottla_service::{
-    BatchRejection, ClientChannel, FollowedRefusals, PartitionsOf, PendingProduce, ProduceParams,
-    ServiceErrorKind, TopicKey, TransactionalProducer,
+    BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, PendingProduce,
+    ProduceParams, ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
 };
 use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
 use tokio::time::Instant;
@@ -26,6 +26,9 @@ use crate::limits::{
 };
 use crate::names::PIPELINE_KIND;
 use crate::stored::{self, PipelineDocuments, WRITER_KEY, WriterMark};
+
+const OVER_LIMIT: &str = "the namespace is at its limit transactional.ids or open.transactions: ask the \
+                          cluster's operator to raise it with `ottla namespace alter`";
 
 /// The holder of a pipeline's transactional id.
 pub(crate) struct PipelineWriter<'a> {
@@ -68,8 +71,13 @@ impl<'a> PipelineWriter<'a> {
         let id = names.transactional_id();
         let begun =
             Box::pin(service.init_transactions(caller, &id, TRANSACTION_TIMEOUT_MS, None)).await;
-        let producer =
-            begun.map_err(|kind| PipelineError::during(&format!("write as {id}"), kind))?;
+        let producer = begun.map_err(|kind| {
+            let reason = match kind {
+                ServiceErrorKind::PolicyViolation => OVER_LIMIT,
+                _ => "",
+            };
+            PipelineError::during(&format!("write as {id}"), ServiceError::fixed(kind, reason))
+        })?;
         let owned = access.read_owned("").await?;
         let Some(documents) = PipelineDocuments::decode(&owned)? else { return Ok(None) };
         if administrator_of(&owned).is_some_and(|nonce| Some(nonce) != awaited) {
@@ -123,31 +131,30 @@ impl<'a> PipelineWriter<'a> {
     }
 
     /// Stores all records of a transaction. Returns the offset that follows its marker in each partition.
+    ///
+    /// It waits for the caller's quota before the transaction begins, and not within it.
     pub async fn write(
         &self,
         topics: &[TargetTopic],
         writes: &RoundWrites,
     ) -> Result<BTreeMap<TargetPartition, i64>, RoundFailure> {
         let mut ends = BTreeMap::new();
+        if writes.records.is_empty() {
+            return Ok(ends);
+        }
         // A rejected output changes the verdict on its result. So no task may be readable before those are stored.
-        for are_validated in [true, false] {
-            let mut waves: Vec<Vec<RoundBatch>> = Vec::new();
-            for (place, records) in &writes.records {
-                let topic = &topics[place.target];
-                if topic.is_validated == are_validated {
-                    for (index, batch) in
-                        self.batches(topic, *place, records).into_iter().enumerate()
-                    {
-                        waves.resize_with(waves.len().max(index + 1), Vec::new);
-                        waves[index].push(batch);
-                    }
-                }
-            }
+        let phases = [true, false].map(|are_validated| self.waves(topics, writes, are_validated));
+        let bytes = phases.iter().flatten().flatten().map(|batch| batch.bytes.len()).sum();
+        let written: Vec<_> = writes.records.keys().map(|place| topics[place.target].id).collect();
+        let PipelineAccess { service, caller, .. } = self.access;
+        let caller = Box::pin(service.prepay_produces(caller, &written, bytes)).await;
+        for waves in phases {
             // All are in the broker's buffer before the first wait, so they share a flush.
             let mut pending = Vec::new();
             for wave in &waves {
                 for request in requests(wave) {
-                    pending.push((request, Box::pin(self.produce(topics, request)).await?));
+                    pending
+                        .push((request, Box::pin(self.produce(&caller, topics, request)).await?));
                 }
             }
             for (request, produce) in pending {
@@ -172,6 +179,26 @@ impl<'a> PipelineWriter<'a> {
             }
         }
         Ok(ends)
+    }
+
+    /// The batches for the topics with schemas, or for the others. A wave has at most one batch of each partition.
+    fn waves(
+        &self,
+        topics: &[TargetTopic],
+        writes: &RoundWrites,
+        are_validated: bool,
+    ) -> Vec<Vec<RoundBatch>> {
+        let mut waves: Vec<Vec<RoundBatch>> = Vec::new();
+        for (place, records) in &writes.records {
+            let topic = &topics[place.target];
+            if topic.is_validated == are_validated {
+                for (index, batch) in self.batches(topic, *place, records).into_iter().enumerate() {
+                    waves.resize_with(waves.len().max(index + 1), Vec::new);
+                    waves[index].push(batch);
+                }
+            }
+        }
+        waves
     }
 
     /// Each transaction has an epoch of its own, so its sequences begin at 0.
@@ -211,10 +238,11 @@ impl<'a> PipelineWriter<'a> {
 
     async fn produce(
         &self,
+        caller: &Caller,
         topics: &[TargetTopic],
         batches: &[RoundBatch],
     ) -> PipelineResult<PendingProduce> {
-        let PipelineAccess { service, caller, .. } = self.access;
+        let service = self.access.service;
         let bytes = batches.iter().map(|batch| batch.bytes.len()).sum();
         let memory = service.reserve_produce(caller, bytes).await.map_err(|_| {
             PipelineError::conflict(format!(

@@ -377,6 +377,7 @@ impl Service {
             let after = change.applied_to(&topic);
             topic::check_level(context, &after).await?;
             Box::pin(self.check_growth_consent(&topic, &after)).await?;
+            Box::pin(self.check_pipeline_state(&topic, &after)).await?;
             self.check_topic_guarantees(resolver.access.caller(), &topic.configs, &after).await?;
             let TopicChange { changes, expected } = change;
             if validate_only || changes.is_empty() {

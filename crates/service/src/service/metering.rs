@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_control_api::namespace_limits::RecordFlow;
 use ottla_control_api::security::QuotaKind;
+use ottla_model::TopicId;
 use ottla_storage::client_work::WorkAccount;
 use tokio::time::timeout;
 
@@ -63,6 +64,26 @@ impl Service {
         };
         let of_bytes = self.quotas.pause(caller, kind);
         of_requests.max(of_bytes).max(self.quotas.namespace_pause(caller, flow))
+    }
+
+    /// The bytes that the caller's quota and its namespace's limit allow it to produce in a time. `None`: it has neither.
+    pub fn produce_allowance(&self, caller: &Caller, time: Duration) -> Option<usize> {
+        self.quotas.produce_rate(caller).map(|rate| (rate * time.as_secs_f64()) as usize)
+    }
+
+    /// Waits for the quotas of several produces at once, and charges their bytes. Returns the caller for these produces,
+    /// which then wait for no quota. So a transaction does not time out between them.
+    pub async fn prepay_produces(
+        &self,
+        caller: &Caller,
+        topics: &[TopicId],
+        bytes: usize,
+    ) -> Caller {
+        let written = topics.iter().map(|topic| TopicKey::Id(*topic));
+        let written: Vec<PartitionsOf<TopicKey<'_>, Bytes>> =
+            written.map(|topic| PartitionsOf::new(topic, [])).collect();
+        self.meter_produce(caller, &written, bytes).await;
+        Caller { is_metered_by_service: false, ..caller.clone() }
     }
 
     /// Charges the time that threads spend in `work` to the caller's `request_percentage`. Waits are free.

@@ -76,3 +76,9 @@ pub const LETTER_HEADERS_MAX: usize = 10_000;
 
 /// The groups of one query for due dead letters. Their ids have a quarter of a megabyte at most.
 pub const LETTER_GROUPS_PER_QUERY: usize = 1_000;
+
+/// The work in one fetch of a pipeline's tasks: a third of the shortest lock, and far more than a worker's flush.
+pub const TASK_FETCH_TIME: Duration = Duration::from_secs(5);
+
+/// Such a fetch is at most this many times as large as an earlier one, because a few tasks say little about the next.
+pub const TASK_FETCH_GROWTH: u64 = 8;

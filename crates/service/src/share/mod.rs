@@ -7,12 +7,14 @@
 //! | --- | --- |
 //! | `sessions` | the partitions of each member; the release of its records when its connection closes |
 //! | `session_shares` | the memory of the sessions of each namespace |
+//! | `pace` | the size of a fetch of a pipeline's tasks |
 //! | `partition` | the cursor of a share partition, and the fetches that compete for it |
 //! | `batches` | the batches that those fetches offer, read once |
 //! | `queue` | the operations of all groups, in one command at a time |
 
 mod batches;
 pub mod limits;
+mod pace;
 mod partition;
 mod queue;
 mod session_shares;

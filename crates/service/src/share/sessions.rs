@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::limits::{REDIRECT_PERIOD, REDIRECT_TIME, SESSION_PART_BYTES};
+use super::pace::TaskPace;
 use super::session_shares::SessionCharge;
 use super::{LocalPartition, ShareDelivery};
 use crate::service_error::ServiceErrorKind as Kind;
@@ -29,6 +30,8 @@ pub(crate) type ShareMember = (GroupId, Arc<str>);
 pub(crate) struct ShareSession {
     pub member: ShareMember,
     pub connection: u64,
+    /// Only a worker of a pipeline has one.
+    pub pace: Option<Mutex<TaskPace>>,
     delivery: Arc<ShareDelivery>,
     is_closed: watch::Sender<bool>,
     state: Mutex<ShareSessionState>,
@@ -104,6 +107,7 @@ impl ShareDelivery {
             Arc::new(ShareSession {
                 member: member.clone(),
                 connection,
+                pace: TaskPace::of_group(member.0.as_str()).map(Mutex::new),
                 delivery,
                 is_closed: watch::Sender::new(false),
                 state,

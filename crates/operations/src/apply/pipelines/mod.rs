@@ -50,6 +50,7 @@ impl<'a> PipelinePlan<'a> {
         let present = pipelines.list().await?;
         for definition in in_order_of_creation(wanted) {
             let name = &definition.name;
+            plan.errors.extend(loop_through_alias(definition, declared));
             for topic in undeclared_topics(definition, declared) {
                 let reason = match TopicPlacement::read(client, topic).await {
                     Err(failure) if failure.is_timeout() => return Err(failure),
@@ -80,6 +81,7 @@ impl<'a> PipelinePlan<'a> {
         let mut plan = Self::default();
         for definition in declared.pipelines.iter().flat_map(in_order_of_creation) {
             let name = &definition.name;
+            plan.errors.extend(loop_through_alias(definition, declared));
             let missing = undeclared_topics(definition, declared).into_iter();
             plan.errors.extend(missing.map(|topic| format!("pipeline {name} needs topic {topic}")));
             plan.additions.push(PipelinePlanStep::towards(definition, None));
@@ -174,6 +176,22 @@ fn undeclared_topics<'a>(definition: &'a PipelineDefinition, declared: &Declared
             || pipelines.any(|other| creates(other, topic))
     };
     foreign_topics(definition).into_iter().filter(|topic| !is_declared(topic)).collect()
+}
+
+/// The error for an output that declared aliases make the source. A broker finds it only once they exist.
+fn loop_through_alias(definition: &PipelineDefinition, declared: &Declared) -> Option<String> {
+    let behind = |name: &str| {
+        let alias = declared.aliases.as_ref().and_then(|aliases| aliases.get(name));
+        let own = alias.filter(|alias| alias.from.is_none());
+        own.map_or(name, |alias| &alias.topic).to_owned()
+    };
+    let PipelineDefinition { name, source, stages, .. } = definition;
+    let outputs = stages.iter().flat_map(|stage| &stage.outputs);
+    let mut topics = outputs.filter_map(|output| output.topic.as_deref());
+    let output = topics.find(|topic| behind(topic) == behind(source))?;
+    Some(format!(
+        "pipeline {name}: {output} and the source {source} are one topic, so each instance would start another one"
+    ))
 }
 
 /// Each pipeline follows those that create its topics.

@@ -40,6 +40,7 @@ fn an_error_has_the_path_of_its_key() {
         ("{name: a, timeout: forever}", "pipelines[0]: stages[0].timeout: "),
         ("{name: a, retries: -1}", "pipelines[0].stages[0]"),
         ("{name: a, outputs: [x], befor: [b]}", "pipelines[0].stages[0]: unknown field `befor`"),
+        ("{name: a, outputs: [{name: x, topic: pipeline.q.state}]}", "name another topic"),
         ("{name: a, after: }", "pipelines[0].stages[0].after has no value"),
     ] {
         let error = with_stages(stages).unwrap_err();

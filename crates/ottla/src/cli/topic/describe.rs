@@ -34,7 +34,7 @@ pub struct DescribeTopicArgs {
     /// Show every config [default: those that are set, and those of retention]
     #[arg(short, long, alias = "all", conflicts_with = "storage")]
     all_configs: bool,
-    /// Show storage use by merge level instead.
+    /// Show storage use by merge level instead, and the holders that keep records from retention.
     ///
     /// The level is the number of merges that the records have been through. An extent is a
     /// contiguous range of one partition's records inside an object. Dead bytes belong to

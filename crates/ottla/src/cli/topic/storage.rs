@@ -2,12 +2,12 @@
 
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::Intent;
-use ottla_operations::objects::{TopicLevel, topic_storage};
+use ottla_operations::objects::{TopicHolder, TopicLevel, TopicStorageReport, topic_storage};
 
 use crate::cli::storage::with_control;
 use crate::cli::target::TargetArgs;
 use crate::connection::stored_prefix;
-use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
+use crate::output::{OutputFormat, human_bytes, print, print_json_with, print_rows};
 
 /// Prints where the records of a topic are.
 pub fn describe_storage(
@@ -20,9 +20,10 @@ pub fn describe_storage(
             Failure::new(format!("topic {name} does not exist")).with_kind(FailureKind::NotFound)
         };
         let stored = format!("{}{name}", stored_prefix());
-        let levels = topic_storage(access, &stored).await?.ok_or_else(missing)?;
+        let TopicStorageReport { levels, holders } =
+            topic_storage(access, &stored).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {
-            return print_json("TopicLevel", &levels);
+            return print_json_with("TopicLevel", &levels, "holders", &holders);
         }
         let row = |level: &TopicLevel| {
             [
@@ -33,6 +34,20 @@ pub fn describe_storage(
                 human_bytes(level.dead_bytes),
             ]
         };
-        print_rows([">LEVEL", ">OBJECTS", ">EXTENTS", ">LIVE", ">DEAD"], levels.iter().map(row))
+        print_rows([">LEVEL", ">OBJECTS", ">EXTENTS", ">LIVE", ">DEAD"], levels.iter().map(row))?;
+        print_holders(&holders)
     })
+}
+
+fn print_holders(holders: &[TopicHolder]) -> Result<(), Failure> {
+    if holders.is_empty() {
+        return Ok(());
+    }
+    let row = |holder: &TopicHolder| {
+        let lowest = holder.offsets.iter().min().copied().unwrap_or(0);
+        let until = holder.until.clone().unwrap_or("-".to_owned());
+        [holder.holder.clone(), holder.namespace.clone(), lowest.to_string(), until]
+    };
+    print("\n")?;
+    print_rows(["HOLDER", "NAMESPACE", ">LOWEST-OFFSET", "UNTIL"], holders.iter().map(row))
 }

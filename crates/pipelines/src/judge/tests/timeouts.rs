@@ -18,6 +18,11 @@ impl Court {
         });
     }
 
+    fn see_locks(&mut self, below: i64) {
+        let holder = Some(TaskHolder::Locks(below));
+        self.see(LaneSighting { holder, passed: Some(0), log_start: 0 });
+    }
+
     /// The instances that wait for their next attempt.
     fn retrying(&self) -> u64 {
         self.committed.progress.stages[0].retrying
@@ -80,6 +85,47 @@ fn a_silent_member_times_out_on_its_next_tasks_and_on_those_that_it_skips() {
     court.succeed(&tasks[4], 1);
     court.pass(TIMEOUT_MS);
     assert_eq!(court.retrying(), 1);
+}
+
+#[test]
+fn tasks_that_an_answering_share_worker_has_prefetched_do_not_time_out() {
+    let mut court = started(8);
+    let tasks = court.take("a");
+    for task in tasks.iter().step_by(2).chain(tasks.iter().skip(1).step_by(2)) {
+        // The second answer is that of a repeated delivery.
+        for _ in 0..2 {
+            court.see_locks(4);
+            court.pass(TIMEOUT_MS - 1);
+            assert_eq!(court.retrying(), 0);
+            court.succeed(task, 1);
+        }
+    }
+}
+
+#[test]
+fn a_silent_share_worker_times_out_on_its_first_tasks_while_others_answer_later_ones() {
+    let mut court = started(8);
+    court.take("a");
+    court.see_locks(4);
+    court.pass(TIMEOUT_MS - 1);
+    court.start(json!("later"));
+    court.commit();
+    court.complete("a");
+    court.see_locks(4);
+    court.pass(1);
+    assert_eq!(court.retrying(), 2);
+}
+
+#[test]
+fn a_task_at_the_delivery_limit_has_a_whole_time_out() {
+    let mut court = started(2);
+    court.see_locks(1);
+    court.pass(TIMEOUT_MS - 1);
+    court.see(LaneSighting { passed: Some(1), ..LaneSighting::default() });
+    court.pass(TIMEOUT_MS - 1);
+    assert_eq!(court.retrying(), 0);
+    court.pass(1);
+    assert_eq!(court.retrying(), 2);
 }
 
 #[test]

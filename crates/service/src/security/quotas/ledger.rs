@@ -96,6 +96,15 @@ impl QuotaLedger {
         pause
     }
 
+    /// The lower of the caller's quota and its namespace's limit of produced bytes, in bytes per second.
+    pub fn produce_rate(&self, caller: &Caller) -> Option<f64> {
+        let plan = self.rates.plan();
+        let shared = plan.and_then(|plan| plan.limit_of(&caller.namespace(), RecordFlow::Produce));
+        let own = self.limit_of(caller, QuotaKind::ProducerByteRate);
+        let limits = own.into_iter().chain(shared.map(|rate| rate.account.limit()));
+        limits.map(|limit| limit.value()).reduce(f64::min)
+    }
+
     /// Charges bytes that were read for a client.
     pub fn charge_read(&self, caller: &Caller, bytes: usize) {
         if let Some(limit) = self.limit_of(caller, QuotaKind::ConsumerByteRate) {

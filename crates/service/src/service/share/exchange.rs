@@ -102,6 +102,11 @@ impl PendingExchange {
             ticket.charge_fetch(lengths.clone().map(|(_, bytes)| bytes).sum());
         }
         self.traffic.note_fetched(lengths);
+        if let Some(pace) = &session.pace {
+            let ranges = partitions.values().flat_map(|reply| &reply.acquired);
+            let records = ranges.map(|(offsets, _)| offsets.end.0.abs_diff(offsets.start.0));
+            pace.lock().note_delivery(records.sum(), Instant::now());
+        }
         if session.has_aliases() {
             let stored = std::mem::take(&mut self.reply.partitions).into_iter();
             self.reply.partitions = stored.map(|(id, reply)| (session.named(id), reply)).collect();

@@ -7,7 +7,7 @@ use ottla_control_api::ShareNumber;
 use ottla_control_api::names::ClientTopic;
 use ottla_format::command::Acknowledgement;
 use ottla_model::{ClientName, PartitionId};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::exchange::{PendingExchange, ShareReply};
 use super::offers::OfferSource;
@@ -85,7 +85,8 @@ impl Service {
             .fetch_plans
             .try_reserve(caller.key(), bytes)
             .ok_or(Kind::ShareSessionLimit)?;
-        let (is_final, options) = (request.epoch == FINAL_EPOCH, request.fetch.unwrap_or_default());
+        let is_final = request.epoch == FINAL_EPOCH;
+        let options = paced(request.fetch.unwrap_or_default(), &session);
         let mut wanted = Vec::new();
         if request.fetch.is_some() && !is_final {
             wanted = session.partitions(
@@ -197,6 +198,15 @@ impl Service {
         });
         context.departures(caller).map(|departures| departures.route).or(to_own_zone)
     }
+}
+
+/// Shortens a fetch to the pace of its session.
+fn paced(mut options: ShareFetchOptions, session: &ShareSession) -> ShareFetchOptions {
+    if let Some(pace) = session.pace.as_ref().filter(|_| options.records_max > 0) {
+        options.records_max = options.records_max.min(pace.lock().begin_fetch(Instant::now()));
+        options.is_strict = true;
+    }
+    options
 }
 
 /// Moves the partitions that are denied, unknown or served elsewhere into the reply.
