@@ -13,6 +13,7 @@
 //! | list, register, delete and import schemas | [`schemas`] |
 //! | estimate the cost of a month | [`cost`] |
 //! | show versions, raise the feature level | [`upgrade`] |
+//! | check that a topic can be written | [`topic_rights`] |
 //! | check an object store | [`store_check`] |
 //! | reach the controllers through an admin listener | [`tunnel`] |
 //!
@@ -48,6 +49,7 @@ pub mod progress;
 mod restore;
 pub mod schemas;
 pub mod store_check;
+pub mod topic_rights;
 pub mod tunnel;
 pub mod upgrade;
 

@@ -5,7 +5,7 @@ use ottla_library::SourceRecord;
 use crate::error::{OutboxError, OutboxResult};
 use crate::mapping::{RowMapper, memory_of};
 use crate::options::RelayOptions;
-use crate::position::{CommitMark, Lsn, RelayPosition};
+use crate::position::{CommitIdentity, CommitMark, Lsn, RelayPosition};
 use crate::postgres::{ColumnValues, SlotMessage};
 
 /// The primary keys of rows to delete, as rows of SQL's VALUES.
@@ -16,6 +16,14 @@ pub(crate) struct DeletionKeys {
 }
 
 impl DeletionKeys {
+    /// Adds a key, and returns its memory.
+    pub fn push(&mut self, key: String) -> usize {
+        let bytes = size_of::<String>() + key.capacity();
+        self.bytes += bytes;
+        self.literals.push(key);
+        bytes
+    }
+
     pub fn extend(&mut self, other: Self) {
         self.literals.extend(other.literals);
         self.bytes += other.bytes;
@@ -62,6 +70,8 @@ pub(crate) struct SlotDecoder<'a> {
     mapper: Option<RowMapper<'a>>,
     /// The last row of the open transaction.
     row: Option<CommitMark>,
+    /// That transaction.
+    commit: CommitIdentity,
 }
 
 impl<'a> SlotDecoder<'a> {
@@ -71,14 +81,25 @@ impl<'a> SlotDecoder<'a> {
         key_columns: Option<Vec<&'a str>>,
         stored: CommitMark,
     ) -> Self {
-        Self { options, binary_types, key_columns, stored, mapper: None, row: None }
+        Self {
+            options,
+            binary_types,
+            key_columns,
+            stored,
+            mapper: None,
+            row: None,
+            commit: CommitIdentity::default(),
+        }
     }
 
     pub fn decode(&mut self, message: SlotMessage, rows: &mut DecodedRows) {
         let own_table = rows.end.origin.table;
         match message {
             _ if rows.fault.is_some() => {}
-            SlotMessage::Begin { commit } => self.row = Some(CommitMark::before(commit)),
+            SlotMessage::Begin { commit } => {
+                self.commit = commit;
+                self.row = Some(CommitMark::before(commit.lsn));
+            }
             SlotMessage::Commit { end } => {
                 self.row = None;
                 pass(end, rows);
@@ -103,7 +124,8 @@ impl<'a> SlotDecoder<'a> {
             return Err(OutboxError::malformed("order of commits"));
         }
         if *row > self.stored {
-            let position = RelayPosition { mark: *row, last_commit: row.lsn, ..rows.end.clone() };
+            let position =
+                RelayPosition { mark: *row, last_commit: self.commit, ..rows.end.clone() };
             let record = mapper.map(values, position.encode())?;
             rows.bytes += memory_of(&record, values);
             rows.records.push(record);
@@ -113,10 +135,7 @@ impl<'a> SlotDecoder<'a> {
         if let Some(key) =
             self.key_columns.as_ref().and_then(|names| mapper.literals(values, names))
         {
-            let bytes = size_of::<String>() + key.capacity();
-            rows.bytes += bytes;
-            rows.keys.bytes += bytes;
-            rows.keys.literals.push(key);
+            rows.bytes += rows.keys.push(key);
         }
         Ok(())
     }
@@ -154,7 +173,8 @@ mod tests {
         let columns = ["id", "aggregatetype", "aggregateid", "payload"].map(column).into();
         let mut decoder = SlotDecoder::new(&options, &[], Some(vec!["id"]), stored);
         let mut rows = DecodedRows::default();
-        decoder.decode(SlotMessage::Begin { commit: Lsn(100) }, &mut rows);
+        let commit = CommitIdentity { lsn: Lsn(100), time_us: 1, xid: 2 };
+        decoder.decode(SlotMessage::Begin { commit }, &mut rows);
         decoder.decode(SlotMessage::Relation { table: 0, columns }, &mut rows);
         messages.into_iter().for_each(|message| decoder.decode(message, &mut rows));
         rows

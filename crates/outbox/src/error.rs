@@ -15,6 +15,8 @@ pub enum OutboxErrorKind {
     Stale,
     /// A login or a right is refused.
     Denied,
+    /// Another relay has opened the source, or it is deleted.
+    Fenced,
     /// A person must act.
     Fault,
 }
@@ -105,8 +107,7 @@ impl From<ottla_library::Error> for OutboxError {
                 "the stored position has changed, by a late commit or a restore of Ottla",
             ),
             ErrorKind::Denied => of_kind(OutboxErrorKind::Denied),
-            ErrorKind::Fenced => of_kind(OutboxErrorKind::Fault)
-                .with_advice("another relay with this --name has taken over, so this one stops"),
+            ErrorKind::Fenced => of_kind(OutboxErrorKind::Fenced),
             _ => of_kind(OutboxErrorKind::Fault),
         }
     }

@@ -4,26 +4,24 @@
 //! 2. The slot's snapshot shows exactly the rows that its stream lacks. They are relayed in a fixed order.
 //! 3. The position moves to the beginning of the slot.
 //!
-//! The snapshot ends with its connection. After a crash in step 2, the `xmin` of each row says whether the snapshot had
-//! it. The number of these rows, and a hash of the relayed ids, prove that nobody has changed them.
+//! The snapshot ends with its connection. After an interruption in step 2, the rows are read as they are then.
 
 use ottla_library::Ottla;
 
+use crate::decoder::DeletionKeys;
 use crate::error::{OutboxError, OutboxResult};
-use crate::limits::LONG_QUERY_TIMEOUT;
-use crate::mapping::{RowMapper, memory_of};
+use crate::existing::{ExistingScan, VisibleRows, condition_of, inserted_keys};
+use crate::limits::DELETE_ROWS_MAX;
+use crate::mapping::memory_of;
 use crate::options::{ExistingRows, RelayOptions};
 use crate::position::{
     CommitMark, ExistingProgress, Lsn, RelayPosition, SlotSnapshot, TableOrigin,
 };
-use crate::postgres::{DatabaseConnection, SentColumn, escape_identifier, escape_literal, text_of};
+use crate::postgres::{DatabaseConnection, escape_literal, text_of};
 use crate::setup::DatabaseSetup;
 use crate::sink::{RelaySink, until_archived};
 
 const BEGIN: &str = "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ";
-
-/// The types `bigint`, `smallint` and `integer`.
-const INTEGER_TYPES: [u32; 3] = [20, 21, 23];
 
 /// A relay that does not stream yet.
 pub(crate) struct FirstStart<'a, 'b> {
@@ -31,6 +29,7 @@ pub(crate) struct FirstStart<'a, 'b> {
     pub options: &'a RelayOptions,
     pub setup: &'a DatabaseSetup,
     pub origin: TableOrigin,
+    pub queries: &'a mut DatabaseConnection,
     pub replication: &'a mut DatabaseConnection,
     pub sink: &'a mut RelaySink<'b>,
 }
@@ -45,8 +44,7 @@ impl FirstStart<'_, '_> {
             }
             (Some(RelayPosition { mark, existing: Some(progress), .. }), _) => {
                 self.replication.query(BEGIN).await?;
-                let filter = condition_of(&progress.snapshot);
-                self.finish_existing(&progress, mark.rows, &filter).await?;
+                self.finish_existing(&progress, mark.rows).await?;
                 progress.slot_start
             }
             _ => self.create_slot().await?,
@@ -83,37 +81,64 @@ impl FirstStart<'_, '_> {
             ExistingRows::Relay => self.count("true").await?,
             ExistingRows::Skip => 0,
         };
-        let progress = ExistingProgress { slot_start, total, digest: 0, snapshot };
-        self.finish_existing(&progress, 0, "true").await?;
+        let progress =
+            ExistingProgress { slot_start, total, cursors: Default::default(), snapshot };
+        self.finish_existing(&progress, 0).await?;
         Ok(slot_start)
     }
 
-    /// Relays the rows that match `filter`, after the first `done`, and ends the open transaction.
+    /// Relays the old rows behind the first `done`, and ends the open transaction.
     async fn finish_existing(
         &mut self,
         progress: &ExistingProgress,
         done: u64,
-        filter: &str,
     ) -> OutboxResult<()> {
-        let table = &self.setup.table.name;
+        let table = &self.setup.table;
         let is_skipped = self.options.existing_rows == ExistingRows::Skip;
+        let mut updated = DeletionKeys::default();
         if is_skipped {
-            tracing::warn!("skipping the rows of {table} that are older than the slot");
-        } else if done < progress.total {
-            if done > 0 && self.count(filter).await? != progress.total {
-                return Err(self.changed(done, progress));
-            }
-            tracing::info!("copying {} rows that are older than the slot", progress.total - done);
-            self.copy(progress, done, filter).await?;
+            tracing::warn!("skipping the rows of {} that are older than the slot", table.name);
+        } else if progress.total > 0 && done < CommitMark::EXISTING.rows {
+            let visible = match done {
+                0 => VisibleRows::Old,
+                _ => Box::pin(self.resume(progress, done)).await?,
+            };
+            let left = progress.total.saturating_sub(done);
+            tracing::info!("copying {left} rows that are older than the slot");
+            updated = Box::pin(self.copy(progress, done, &visible)).await?;
         }
         self.replication.query("COMMIT").await?;
         if self.options.deletes && !is_skipped && progress.total > 0 {
-            let all = CommitMark { lsn: Lsn(0), rows: progress.total };
-            until_archived(self.ottla, self.options, all).await?;
+            let mark = CommitMark::EXISTING;
+            let existing = Some(progress.clone());
+            self.sink.advance(&RelayPosition { mark, existing, ..self.before_slot() }).await?;
+            until_archived(self.ottla, self.options, mark).await?;
+            for literals in updated.literals.chunks(DELETE_ROWS_MAX) {
+                self.replication.query(&table.delete(literals)).await?;
+            }
             let condition = condition_of(&progress.snapshot);
-            self.replication.long_query(&format!("DELETE FROM {table} WHERE {condition}")).await?;
+            let delete = format!("DELETE FROM {} WHERE {condition}", table.name);
+            self.replication.long_query(&delete).await?;
         }
         Ok(())
+    }
+
+    /// Finds the changes since an interruption. Fails if they hide which rows are relayed.
+    async fn resume(
+        &mut self,
+        progress: &ExistingProgress,
+        done: u64,
+    ) -> OutboxResult<VisibleRows> {
+        let mut visible = VisibleRows::Unchanged;
+        if self.count(&condition_of(&progress.snapshot)).await? != progress.total {
+            let inserted = inserted_keys(self.queries, self.setup, self.options).await?;
+            visible = VisibleRows::Changed(inserted.ok_or_else(|| self.changed(done, progress))?);
+        }
+        let scan = ExistingScan::new(self.options, self.setup, &visible, progress);
+        match scan.is_decisive(self.replication, done).await? {
+            true => Ok(visible),
+            false => Err(self.changed(done, progress)),
+        }
     }
 
     async fn count(&mut self, filter: &str) -> OutboxResult<u64> {
@@ -121,69 +146,57 @@ impl FirstStart<'_, '_> {
         text_of(&self.replication.long_query(&sql).await?, 0)
     }
 
+    /// Returns the keys of the updated rows, if rows are deleted.
     async fn copy(
         &mut self,
         stored: &ExistingProgress,
         done: u64,
-        filter: &str,
-    ) -> OutboxResult<()> {
-        let columns = self.setup.table.columns.iter();
-        let columns = columns
-            .map(|column| SentColumn { name: column.name.clone(), type_oid: column.type_oid });
-        let mut mapper =
-            RowMapper::new(self.options, columns.collect(), &self.setup.server.binary_types);
-        let select = self.select(filter);
-        self.replication.send_query(&select).await?;
+        visible: &VisibleRows,
+    ) -> OutboxResult<DeletionKeys> {
+        let mut scan = ExistingScan::new(self.options, self.setup, visible, stored);
+        self.replication.send_query(&scan.select(true)).await?;
+        let mut progress = stored.clone();
         let mut position = self.before_slot();
-        let mut digest = 0;
+        position.mark.rows = done;
+        let mut updated = DeletionKeys::default();
         let mut records = Vec::new();
         let mut bytes = 0;
-        while let Some(values) = self.replication.next_row(LONG_QUERY_TIMEOUT).await? {
-            let id = mapper.value_of(&values, &self.options.columns.id);
-            digest = extend_digest(digest, id.unwrap_or_default());
-            position.mark.rows += 1;
-            if position.mark.rows == done && digest != stored.digest {
-                return Err(self.changed(done, stored));
+        while let Some(row) = scan.next(self.replication).await? {
+            if row.is_updated
+                && self.options.deletes
+                && let Some(key) = scan.mapper.literals(&row.values, &scan.identity)
+            {
+                updated.push(key);
             }
-            if position.mark.rows <= done {
+            if row.is_relayed {
                 continue;
             }
-            position.existing = Some(ExistingProgress { digest, ..stored.clone() });
-            let record = match mapper.map(&values, position.encode()) {
+            progress.cursors[row.group] = row.cursor;
+            position.mark.rows += 1;
+            position.existing = Some(progress.clone());
+            let record = match scan.mapper.map(&row.values, position.encode()) {
                 Ok(record) => record,
-                Err(fault) => return self.sink.append(&records).await.and(Err(fault)),
+                Err(fault) => return self.sink.append(records).await.and(Err(fault)),
             };
-            bytes += memory_of(&record, &values);
+            bytes += memory_of(&record, &row.values);
             records.push(record);
             if bytes >= self.options.batch_bytes {
-                self.sink.append(&std::mem::take(&mut records)).await?;
+                self.sink.append(std::mem::take(&mut records)).await?;
                 bytes = 0;
             }
         }
-        self.sink.append(&records).await
-    }
-
-    /// The table no longer knows the order of commits. A sequence comes closest, and then the order of transaction ids.
-    fn select(&self, filter: &str) -> String {
-        let table = &self.setup.table;
-        let id = table.columns.iter().find(|column| column.name == self.options.columns.id);
-        let sequence = id.filter(|id| INTEGER_TYPES.contains(&id.type_oid));
-        let first = sequence.map(|id| format!("{}, ", escape_identifier(&id.name)));
-        let names: Vec<String> =
-            table.columns.iter().map(|column| escape_identifier(&column.name)).collect();
-        format!(
-            "SELECT {} FROM {} WHERE {filter} ORDER BY {}age(xmin) DESC, cmin::text::bigint, tableoid, ctid",
-            names.join(", "),
-            table.name,
-            first.unwrap_or_default()
-        )
+        self.sink.append(records).await?;
+        if let deleted @ 1.. = stored.total.saturating_sub(position.mark.rows) {
+            tracing::warn!("{deleted} rows that are older than the slot were deleted unrelayed");
+        }
+        Ok(updated)
     }
 
     fn changed(&self, done: u64, progress: &ExistingProgress) -> OutboxError {
         OutboxError::fault(format!(
             "the first start was interrupted after {done} of the {} rows that are older than the slot, \
-             and those rows of {} have changed since; pass --existing-rows skip to continue without \
-             the rest, or drop the slot and start under a new --name to relay all of them again",
+             and the changes of {} since hide which of them are relayed; drop the slot and start under \
+             a new --name to relay all of them again, or pass --existing-rows skip to omit the rest",
             progress.total, self.setup.table.name
         ))
     }
@@ -199,22 +212,6 @@ fn parse_snapshot(text: &str) -> Option<SlotSnapshot> {
     Some(SlotSnapshot { bound: xmin.max(xmax) as u32, open: open.collect::<Option<_>>()? })
 }
 
-/// The SQL condition for the rows of a snapshot. A negative age is that of a frozen row, long ago.
-fn condition_of(snapshot: &SlotSnapshot) -> String {
-    let open: Vec<String> = snapshot.open.iter().map(u32::to_string).collect();
-    format!(
-        "(age(xmin) > age('{}'::xid) OR age(xmin) < 0) AND xmin <> ALL ('{{{}}}'::xid[])",
-        snapshot.bound,
-        open.join(",")
-    )
-}
-
-/// The steps of FNV-1a, over an id and a separator.
-fn extend_digest(digest: u64, id: &[u8]) -> u64 {
-    let step = |digest: u64, byte: &u8| (digest ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-    id.iter().chain(&[0xff]).fold(digest, step)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -224,13 +221,5 @@ mod tests {
         assert_eq!(parse_snapshot("9:7:"), Some(SlotSnapshot { bound: 9, open: vec![] }));
         let wrapped = parse_snapshot("4294967295:4294967301:4294967295,4294967300");
         assert_eq!(wrapped, Some(SlotSnapshot { bound: 5, open: vec![u32::MAX, 4] }));
-    }
-
-    #[test]
-    fn the_digest_is_stable_and_tells_orders_apart() {
-        let digest = |ids: &[&str]| ids.iter().fold(0, |sum, id| extend_digest(sum, id.as_bytes()));
-        assert_eq!(digest(&[""]), 0xff00_0001_b14d);
-        assert_ne!(digest(&["1", "23"]), digest(&["12", "3"]));
-        assert_ne!(digest(&["1", "2"]), digest(&["2", "1"]));
     }
 }

@@ -3,8 +3,10 @@
 use ottla_library::SourcePosition;
 
 use crate::error::{OutboxError, OutboxResult};
+use crate::existing::extend_digest;
+use crate::mapping::of_hex;
 use crate::options::{ExistingRows, RelayOptions};
-use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
+use crate::position::{CommitIdentity, CommitMark, Lsn, RelayPosition, TableOrigin};
 use crate::postgres::{DatabaseConnection, escape_identifier, escape_literal, text_of};
 use crate::setup::{DatabaseSetup, START_AGAIN};
 
@@ -27,8 +29,10 @@ pub(crate) fn origin_on(server: TableOrigin, setup: &DatabaseSetup) -> TableOrig
     TableOrigin {
         database: setup.server.database,
         table: setup.table.oid,
-        membership: setup.publication.as_ref().map_or(0, |publication| publication.membership),
-        started_us: setup.server.started_us,
+        publication: setup
+            .publication
+            .as_ref()
+            .map_or(0, |found| extend_digest(0, found.versions.as_bytes())),
         ..server
     }
 }
@@ -47,7 +51,7 @@ pub(crate) fn read_position(
     stored.map(|stored| RelayPosition::decode(stored).ok_or_else(foreign)).transpose()
 }
 
-/// Fails unless the position comes from this table.
+/// Fails unless the position comes from this table, and its publication has not changed since.
 pub(crate) fn check_origin(
     stored: &TableOrigin,
     present: &TableOrigin,
@@ -59,14 +63,33 @@ pub(crate) fn check_origin(
         "another database of this server"
     } else if stored.table != present.table {
         "another table, or one that was dropped"
-    } else if stored.membership != present.membership {
-        "another publication, or one that has lacked the table for a time"
     } else {
-        return Ok(());
+        return check_publication(stored, present, options);
     };
     Err(OutboxError::fault(format!(
-        "the position of source {} comes from {other}; correct the flags, or drop slot {} if nothing \
-         else uses it, {START_AGAIN}",
+        "the position of source {} comes from {other}; correct the flags, or give this relay its \
+         own --name and slot",
+        options.name
+    )))
+}
+
+/// A slot judges each row by the publication as it was at the row's insert. The catalog does not say how it was.
+fn check_publication(
+    stored: &TableOrigin,
+    present: &TableOrigin,
+    options: &RelayOptions,
+) -> OutboxResult<()> {
+    let revision = format!("{:016x}", present.publication);
+    if stored.publication == present.publication
+        || options.accepted_publication.as_ref() == Some(&revision)
+    {
+        return Ok(());
+    }
+    Err(OutboxError::fault(format!(
+        "publication {} was changed, or is not that of source {}, so rows may be missing from slot {}; \
+         if it has published every insert of the table at all times, pass \
+         --accept-publication={revision} to continue; otherwise {START_AGAIN}",
+        options.publication(),
         options.name,
         options.slot()
     )))
@@ -81,27 +104,24 @@ pub(crate) fn check_slot(
     let name = &options.name;
     let slot_name = options.slot();
     let needed = stored.filter(|stored| !stored.is_before_slot()).map(RelayPosition::needed_lsn);
+    let copies = options.existing_rows == ExistingRows::Relay
+        && stored.is_none_or(|stored| stored.mark.lsn == Lsn(0));
+    let read_faults = setup.table.read_faults(&setup.server.user, "the first start");
     let fault = match (needed, &setup.slot) {
         (None, Some(_)) if stored.is_none() && options.adopts_slot => return Ok(()),
         (None, Some(_)) if stored.is_none() => format!(
             "slot {slot_name} exists, but source {name} has no position: another cluster or program \
-             uses the slot, or Ottla was restored; pass --adopt-slot to continue where the slot is, \
+             uses the slot, the source was deleted, or Ottla was restored; pass --adopt-slot to continue where the slot is, \
              or another --name for a new one"
         ),
-        (None, _) if options.existing_rows == ExistingRows::Relay && !setup.table.may_select => {
-            format!(
-                "the first start reads the rows of the table; run: GRANT SELECT ON {} TO {}",
-                setup.table.name, setup.server.user
-            )
-        }
+        _ if copies && !read_faults.is_empty() => read_faults.join("\n"),
         (Some(needed), None) => format!(
             "slot {slot_name} has vanished, and with it the rows after {needed}; pass the --slot \
-             of source {name}, or accept the gap, {START_AGAIN}"
+             of source {name}, or accept the gap and start under a new --name"
         ),
         (Some(needed), Some(slot)) if slot.confirmed > needed => format!(
             "slot {slot_name} is at {}, beyond the position {needed} of source {name}, so rows may be \
-             missing: the slot was advanced or recreated, or Ottla was restored; drop the slot, \
-             {START_AGAIN}",
+             missing: the slot was advanced or recreated, or Ottla was restored; {START_AGAIN}",
             slot.confirmed
         ),
         _ => return Ok(()),
@@ -140,7 +160,9 @@ fn end_of_timeline(history: &str, timeline: u32) -> Option<Lsn> {
 
 /// Fails unless the last transaction that the relay would skip is the last that it has relayed. Nobody may read the slot.
 ///
-/// A server that starts on an older copy of its files keeps its timeline, and writes other rows at the same LSNs.
+/// A server that starts on an older copy of its files or its memory keeps its timeline, and writes other rows at the same
+/// LSNs. If the last transaction is the known one, so is all WAL before it. The WAL behind it, which the position may have
+/// passed while the table was idle, must have no row.
 pub(crate) async fn check_replay(
     connection: &mut DatabaseConnection,
     stored: &RelayPosition,
@@ -148,36 +170,45 @@ pub(crate) async fn check_replay(
     confirmed: Lsn,
     options: &RelayOptions,
 ) -> OutboxResult<()> {
-    if stored.origin.started_us == present.started_us
-        || stored.mark <= CommitMark::before(confirmed)
-    {
+    let mark = stored.mark.max(CommitMark::before(stored.needed_lsn()));
+    if stored.is_before_slot() || mark <= CommitMark::before(confirmed) {
         return Ok(());
     }
-    let bound = Lsn(stored.mark.lsn.0.saturating_add(stored.mark.rows.min(1)));
-    // 66 and 73 are the tags of Begin and Insert.
+    let bound = Lsn(mark.lsn.0.saturating_add(mark.rows.min(1)));
+    // 66 and 73 are the tags of Begin and Insert. A Begin has the LSN first, so its bytes sort in commit order.
     let sql = format!(
-        "SELECT coalesce(max(lsn), 0) FROM (
-           SELECT max(('x' || encode(substr(data, 2, 8), 'hex'))::bit(64)::bigint)
-             FILTER (WHERE get_byte(data, 0) = 66) AS lsn
-           FROM pg_logical_slot_peek_binary_changes({}, '{bound}', NULL, 'proto_version', '1',
-             'publication_names', {})
-           GROUP BY xid::text
+        "SELECT decode(coalesce(max(head), repeat('0', 40)), 'hex') FROM (
+           SELECT max(encode(substr(data, 2, 20), 'hex') COLLATE \"C\") FILTER (WHERE get_byte(data, 0) = 66) AS head
+           FROM {} GROUP BY xid::text
            HAVING bool_or(get_byte(data, 0) = 73 AND encode(substr(data, 2, 4), 'hex') = '{:08x}')
-         ) commits WHERE lsn < {}",
-        escape_literal(&options.slot()),
-        escape_literal(&escape_identifier(&options.publication())),
+         ) commits WHERE head < '{:016x}'",
+        peek(options, &format!("'{bound}'")),
         present.table,
         bound.0,
     );
-    let found = Lsn(text_of(&connection.long_query(&sql).await?, 0)?);
-    let expected = if stored.last_commit >= confirmed { stored.last_commit } else { Lsn(0) };
+    let head: String = text_of(&connection.long_query(&sql).await?, 0)?;
+    let head = of_hex(head.as_bytes()).unwrap_or_default();
+    let found =
+        CommitIdentity::read(&mut &head[..]).map_err(|_| OutboxError::malformed("Begin"))?;
+    let is_replayed = stored.last_commit.lsn >= confirmed;
+    let expected = if is_replayed { stored.last_commit } else { CommitIdentity::default() };
     if found == expected { Ok(()) } else { Err(diverged(stored, present, options)) }
+}
+
+/// The call that lists the slot's messages up to an LSN or NULL, and consumes none.
+pub(crate) fn peek(options: &RelayOptions, bound: &str) -> String {
+    format!(
+        "pg_logical_slot_peek_binary_changes({}, {bound}, NULL, 'proto_version', '1', 'publication_names', {})",
+        escape_literal(&options.slot()),
+        escape_literal(&escape_identifier(&options.publication())),
+    )
 }
 
 fn diverged(stored: &RelayPosition, present: &TableOrigin, options: &RelayOptions) -> OutboxError {
     OutboxError::fault(format!(
         "the WAL of timeline {} does not contain the position {} of timeline {} that source {} has: \
-         the database was restored, or a standby that lagged was promoted; drop slot {}, {START_AGAIN}",
+         the database was restored, or a standby that lagged was promoted, and slot {} would skip \
+         rows; {START_AGAIN}",
         present.timeline,
         stored.needed_lsn(),
         stored.origin.timeline,

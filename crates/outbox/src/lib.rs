@@ -13,20 +13,22 @@
 //!
 //! After a crash the slot replays all that is not confirmed. The relay skips the rows up to the stored position, and
 //! deletes them again. The slot never passes the stored position, not even while the table is idle. A slot beyond it
-//! therefore proves a gap, and stops the relay.
+//! therefore proves a gap, and stops the relay. Before it skips a row, the relay proves that the slot replays the very
+//! transaction that Ottla has.
 //!
 //! | Module | Task |
 //! | --- | --- |
 //! | `relay`, `status` | sessions and their repetition; the commands that only look |
-//! | `first_start` | the slot, and the rows that are older than it |
+//! | `first_start`, `existing` | the slot, and the rows that are older than it |
 //! | `stream`, `decoder` | the loops of a session; its messages as records |
-//! | `sink` | appends and dead letters |
+//! | `sink`, `refusals` | appends and dead letters |
 //! | `history`, `setup` | whether the database continues the stored position; the faults of its set-up |
 //! | `mapping`, `position`, `options` | a row as a record; values |
 //! | `postgres` | addresses, logins and messages of PostgreSQL |
 
 mod decoder;
 mod error;
+mod existing;
 mod first_start;
 mod history;
 mod limits;
@@ -34,6 +36,7 @@ mod mapping;
 mod options;
 mod position;
 mod postgres;
+mod refusals;
 mod relay;
 mod setup;
 mod sink;
@@ -44,4 +47,4 @@ pub use error::{OutboxError, OutboxErrorKind};
 pub use options::{ExistingRows, HeaderColumn, OutboxColumns, RelayOptions, TopicTemplate};
 pub use postgres::DatabaseAddress;
 pub use relay::run_relay;
-pub use status::{RelayStatus, check_database, relay_status};
+pub use status::{RelayStatus, check_database, check_skipped_rows, relay_status};

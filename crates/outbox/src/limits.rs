@@ -36,6 +36,9 @@ pub const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause.
 pub const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 
+/// The interval at which the log mentions a call that Ottla has not answered.
+pub const WAIT_NOTICE_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The time to finish the rows in flight after a signal. Kubernetes waits for 30 seconds.
 pub const STOP_MAX: Duration = Duration::from_secs(15);
 
@@ -64,7 +67,16 @@ pub const DEAD_LETTER_PART_BYTES: usize = 256 << 10;
 pub const KNOWN_TOPICS_MAX: usize = 1_024;
 
 /// The open transactions that a position has room for, while the rows from before the slot are relayed.
-pub const STORED_XIDS_MAX: usize = 40;
+pub const STORED_XIDS_MAX: usize = 30;
+
+/// The rows that may be inserted, and as many updated, while a first start is interrupted. Each costs up to 100 bytes.
+pub const LATER_ROWS_MAX: usize = 10_000_000;
+
+/// An append that is too large for a quota shrinks by this factor. Each such attempt can spend a minute of the quota.
+pub const QUOTA_DIVISOR: usize = 4;
+
+/// A shrunken append that ends within this time doubles again. Twice that time is far below a transaction's time-out.
+pub const UNTHROTTLED_APPEND_MAX: Duration = Duration::from_secs(5);
 
 /// PostgreSQL's longest name.
 pub const NAME_BYTES_MAX: usize = 63;

@@ -10,6 +10,7 @@ use ottla_model::{TopicName, quoted};
 use crate::error::{OutboxError, OutboxResult};
 use crate::limits::KNOWN_TOPICS_MAX;
 use crate::options::RelayOptions;
+use crate::position::RelayPosition;
 use crate::postgres::{ColumnValues, SentColumn, escape_literal};
 
 const ID_HEADER: &str = "id";
@@ -184,9 +185,14 @@ pub(crate) fn dead_letter(
 ) -> OutboxResult<SourceRecord> {
     let row = row_name(&record);
     let Some(topic) = options.dead_letter_topic.as_deref() else {
+        let is_existing = RelayPosition::decode(&position).is_some_and(|at| at.existing.is_some());
+        let change = match is_existing {
+            true => "the row is older than the slot, so you may also correct or delete it",
+            false => "the row is read from the WAL, so a change in the table has no effect",
+        };
         return Err(OutboxError::fault(format!(
             "{row} cannot be produced: {reason}; all earlier rows are relayed. Remove the cause, or \
-             pass --dead-letter-topic, and start again; a change of the row has no effect"
+             pass --dead-letter-topic, and start again; {change}"
         )));
     };
     tracing::warn!("{row} goes to topic {topic}: {reason}");
@@ -214,7 +220,7 @@ pub(crate) fn memory_of(record: &SourceRecord, values: &ColumnValues) -> usize {
 }
 
 /// Decodes the text of a `bytea`.
-fn of_hex(text: &[u8]) -> Option<Bytes> {
+pub(crate) fn of_hex(text: &[u8]) -> Option<Bytes> {
     let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
     let (pairs, _) = text.strip_prefix(b"\\x")?.as_chunks::<2>();
     let mut bytes = Vec::with_capacity(pairs.len());

@@ -22,6 +22,8 @@ pub struct RelayOptions {
     pub slot: Option<String>,
     /// The publication. `None`: `ottla_<name>`.
     pub publication: Option<String>,
+    /// A revision of the publication, as an error names it, whose changes have hidden no row.
+    pub accepted_publication: Option<String>,
     /// The topic of each row.
     pub topic: TopicTemplate,
     /// The columns of a record.
@@ -116,6 +118,12 @@ impl FromStr for TopicTemplate {
 }
 
 impl RelayOptions {
+    /// The topics whose names no row decides.
+    pub fn fixed_topics(&self) -> impl Iterator<Item = &str> {
+        let topic = self.topic.texts.first().filter(|_| self.topic.columns.is_empty());
+        topic.into_iter().chain(&self.dead_letter_topic).map(String::as_str)
+    }
+
     pub(crate) fn slot(&self) -> String {
         self.slot.clone().unwrap_or_else(|| self.default_name())
     }
@@ -165,6 +173,7 @@ impl RelayOptions {
             name: "outbox".to_owned(),
             slot: None,
             publication: None,
+            accepted_publication: None,
             topic: "outbox.event.{aggregatetype}".parse().unwrap(),
             columns: OutboxColumns {
                 id: "id".to_owned(),

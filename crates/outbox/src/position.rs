@@ -48,6 +48,9 @@ pub(crate) struct CommitMark {
 }
 
 impl CommitMark {
+    /// Covers all rows that are older than the slot.
+    pub const EXISTING: Self = Self { lsn: Lsn(0), rows: u64::MAX };
+
     pub fn before(lsn: Lsn) -> Self {
         Self { lsn, rows: 0 }
     }
@@ -63,10 +66,26 @@ pub(crate) struct TableOrigin {
     pub database: u32,
     /// The OID of the table.
     pub table: u32,
-    /// The OID of the table's entry in the publication, or that of a publication without such entries.
-    pub membership: u32,
-    /// The start of the server process, in microseconds since 1970. Its files cannot be replaced without a new one.
-    pub started_us: u64,
+    /// A hash of the versions of the catalog rows that publish the table.
+    pub publication: u64,
+}
+
+/// A committed transaction. A restored database may commit another at the same LSN and with the same id, but later.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CommitIdentity {
+    /// The beginning of its commit record.
+    pub lsn: Lsn,
+    /// Microseconds since the year 2000.
+    pub time_us: u64,
+    pub xid: u32,
+}
+
+impl CommitIdentity {
+    /// Reads the fields in the order of `pgoutput`'s message Begin.
+    pub fn read(bytes: &mut &[u8]) -> Result<Self, TryGetError> {
+        let lsn = Lsn(bytes.try_get_u64()?);
+        Ok(Self { lsn, time_us: bytes.try_get_u64()?, xid: bytes.try_get_u32()? })
+    }
 }
 
 /// The transactions whose rows are older than the slot: those before `bound`, except the open ones.
@@ -77,6 +96,24 @@ pub(crate) struct SlotSnapshot {
     pub open: Vec<u32>,
 }
 
+impl SlotSnapshot {
+    /// The bound of a stored position. If that is lower, some old rows count as updated ones.
+    pub fn stored_bound(&self) -> u32 {
+        *self.open.get(STORED_XIDS_MAX).unwrap_or(&self.bound)
+    }
+}
+
+/// A place among rows that are sorted by a rank: an integer id, or a transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RankCursor {
+    /// The rank of the last passed row.
+    pub rank: i64,
+    /// The passed rows of that rank; 0 before the first row.
+    pub ties: u64,
+    /// A hash of their ids, in their order.
+    pub digest: u64,
+}
+
 /// The progress through the rows that are older than the slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExistingProgress {
@@ -84,8 +121,8 @@ pub(crate) struct ExistingProgress {
     pub slot_start: Lsn,
     /// The number of all those rows.
     pub total: u64,
-    /// A hash of the ids of the relayed ones, in their order.
-    pub digest: u64,
+    /// The relayed ones: of those that have their first rank, and of those that an update has given another.
+    pub cursors: [RankCursor; 2],
     pub snapshot: SlotSnapshot,
 }
 
@@ -94,8 +131,8 @@ pub(crate) struct ExistingProgress {
 pub(crate) struct RelayPosition {
     pub mark: CommitMark,
     pub origin: TableOrigin,
-    /// The commit of the last transaction with a relayed row; 0 before the first.
-    pub last_commit: Lsn,
+    /// The last transaction with a relayed row; zeros before the first.
+    pub last_commit: CommitIdentity,
     pub existing: Option<ExistingProgress>,
 }
 
@@ -110,7 +147,7 @@ impl RelayPosition {
     }
 
     pub fn encode(&self) -> SourcePosition {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = Vec::with_capacity(67);
         bytes.put_u64(self.mark.lsn.0);
         bytes.put_u64(self.mark.rows);
         bytes.put_u16(LAST_PART);
@@ -119,15 +156,19 @@ impl RelayPosition {
         bytes.put_u32(self.origin.timeline);
         bytes.put_u32(self.origin.database);
         bytes.put_u32(self.origin.table);
-        bytes.put_u32(self.origin.membership);
-        bytes.put_u64(self.origin.started_us);
-        bytes.put_u64(self.last_commit.0);
-        if let Some(ExistingProgress { slot_start, total, digest, snapshot }) = &self.existing {
+        bytes.put_u64(self.origin.publication);
+        bytes.put_u64(self.last_commit.lsn.0);
+        bytes.put_u64(self.last_commit.time_us);
+        bytes.put_u32(self.last_commit.xid);
+        if let Some(ExistingProgress { slot_start, total, cursors, snapshot }) = &self.existing {
             bytes.put_u64(slot_start.0);
             bytes.put_u64(*total);
-            bytes.put_u64(*digest);
-            // A lower bound takes some old rows for new ones. That is noticed by their number, and deletes too little.
-            bytes.put_u32(*snapshot.open.get(STORED_XIDS_MAX).unwrap_or(&snapshot.bound));
+            for cursor in cursors {
+                bytes.put_i64(cursor.rank);
+                bytes.put_u64(cursor.ties);
+                bytes.put_u64(cursor.digest);
+            }
+            bytes.put_u32(snapshot.stored_bound());
             snapshot.open.iter().take(STORED_XIDS_MAX).for_each(|xid| bytes.put_u32(*xid));
         }
         SourcePosition::from_bytes(&bytes).expect("STORED_XIDS_MAX keeps a position short enough")
@@ -148,16 +189,15 @@ impl RelayPosition {
             timeline: bytes.try_get_u32()?,
             database: bytes.try_get_u32()?,
             table: bytes.try_get_u32()?,
-            membership: bytes.try_get_u32()?,
-            started_us: bytes.try_get_u64()?,
+            publication: bytes.try_get_u64()?,
         };
-        let last_commit = Lsn(bytes.try_get_u64()?);
+        let last_commit = CommitIdentity::read(&mut bytes)?;
         let mut position = Self { mark, origin, last_commit, existing: None };
         if mark.lsn == Lsn(0) && mark.rows > 0 {
             let mut existing = ExistingProgress {
                 slot_start: Lsn(bytes.try_get_u64()?),
                 total: bytes.try_get_u64()?,
-                digest: bytes.try_get_u64()?,
+                cursors: [read_cursor(&mut bytes)?, read_cursor(&mut bytes)?],
                 snapshot: SlotSnapshot { bound: bytes.try_get_u32()?, open: Vec::new() },
             };
             while bytes.has_remaining() {
@@ -167,6 +207,16 @@ impl RelayPosition {
         }
         Ok(bytes.is_empty().then_some(position))
     }
+}
+
+fn read_cursor(bytes: &mut &[u8]) -> Result<RankCursor, TryGetError> {
+    let rank = bytes.try_get_i64()?;
+    Ok(RankCursor { rank, ties: bytes.try_get_u64()?, digest: bytes.try_get_u64()? })
+}
+
+/// Whether a position is that of a row, or of the last part of its dead letter.
+pub(crate) fn ends_row(position: &SourcePosition) -> bool {
+    position.as_bytes()[PART_AT..].starts_with(&LAST_PART.to_be_bytes())
 }
 
 /// The position of a part of a dead letter other than its last. It lies just before that of the whole.
@@ -183,31 +233,27 @@ mod tests {
     fn streaming() -> RelayPosition {
         RelayPosition {
             mark: CommitMark { lsn: Lsn(0x1_0000_00A0), rows: 2 },
-            origin: TableOrigin {
-                system: 3,
-                timeline: 4,
-                database: 5,
-                table: 6,
-                membership: 7,
-                started_us: 8,
-            },
-            last_commit: Lsn(9),
+            origin: TableOrigin { system: 3, timeline: 4, database: 5, table: 6, publication: 7 },
+            last_commit: CommitIdentity { lsn: Lsn(8), time_us: 9, xid: 1 },
             existing: None,
         }
     }
 
     fn copying(open: Vec<u32>) -> RelayPosition {
         let snapshot = SlotSnapshot { bound: 999, open };
-        let existing = ExistingProgress { slot_start: Lsn(10), total: 11, digest: 12, snapshot };
+        let cursors = [RankCursor { rank: -1, ties: 2, digest: 12 }, RankCursor::default()];
+        let existing = ExistingProgress { slot_start: Lsn(10), total: 11, cursors, snapshot };
         let mark = CommitMark { lsn: Lsn(0), rows: 1 };
         RelayPosition { mark, existing: Some(existing), ..streaming() }
     }
 
     #[test]
     fn version_1_keeps_its_bytes() {
-        let origin = "ffff01000000000000000300000004000000050000000600000007\
-                      00000000000000080000000000000009";
-        let existing = "000000000000000a000000000000000b000000000000000c000003e70000000d";
+        let origin = "ffff0100000000000000030000000400000005000000060000000000000007\
+                      0000000000000008000000000000000900000001";
+        let existing = "000000000000000a000000000000000b\
+                        ffffffffffffffff0000000000000002000000000000000c\
+                        000000000000000000000000000000000000000000000000000003e70000000d";
         for (position, golden) in [
             (streaming(), format!("00000001000000a00000000000000002{origin}")),
             (copying(vec![13]), format!("00000000000000000000000000000001{origin}{existing}")),
@@ -232,7 +278,7 @@ mod tests {
     fn too_many_open_transactions_lower_the_bound() {
         let stored = RelayPosition::decode(&copying((100..300).collect()).encode()).unwrap();
         let snapshot = stored.existing.unwrap().snapshot;
-        assert_eq!(snapshot, SlotSnapshot { bound: 140, open: (100..140).collect() });
+        assert_eq!(snapshot, SlotSnapshot { bound: 130, open: (100..130).collect() });
     }
 
     #[test]

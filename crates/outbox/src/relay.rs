@@ -65,6 +65,7 @@ impl<'a> TableRelay<'a> {
             match error.kind() {
                 OutboxErrorKind::Transient if is_patient => {}
                 OutboxErrorKind::Stale => self.sink = None,
+                OutboxErrorKind::Fenced => return Err(self.explain_fence(error).await),
                 _ => return Err(error),
             }
             if session_begin.elapsed() > RETRY_PAUSE_MAX {
@@ -76,6 +77,17 @@ impl<'a> TableRelay<'a> {
                 () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
                 () = delay(pause) => pause = RETRY_PAUSE_MAX.min(2 * pause),
             }
+        }
+    }
+
+    async fn explain_fence(&self, error: OutboxError) -> OutboxError {
+        match self.ottla.describe_source(&self.options.name).await {
+            Ok(Some(_)) => error.with_advice("another relay with this --name has taken over"),
+            Ok(None) => error.with_advice(&format!(
+                "slot {} still retains WAL: start with --adopt-slot to continue where it is, or drop it",
+                self.options.slot()
+            )),
+            Err(_) => error,
         }
     }
 
@@ -112,15 +124,20 @@ impl<'a> TableRelay<'a> {
             check_origin(&stored.origin, &origin, options)?;
             check_timeline(&mut replication, stored, &origin, options).await?;
         }
-        match stored.as_ref().zip(setup.slot.as_ref()) {
-            Some((stored, slot)) if stored.mark.lsn.0 > 0 => {
-                check_replay(&mut queries, stored, &origin, slot.confirmed, options).await?;
-            }
-            _ => {
-                let replication = &mut replication;
-                let first = FirstStart { ottla, options, setup: &setup, origin, replication, sink };
-                Box::pin(first.complete(stored)).await?;
-            }
+        if let Some((stored, slot)) = stored.as_ref().zip(setup.slot.as_ref()) {
+            check_replay(&mut queries, stored, &origin, slot.confirmed, options).await?;
+        }
+        if stored.as_ref().is_none_or(|stored| stored.mark.lsn.0 == 0) {
+            let first = FirstStart {
+                ottla,
+                options,
+                setup: &setup,
+                origin,
+                queries: &mut queries,
+                replication: &mut replication,
+                sink,
+            };
+            Box::pin(first.complete(stored)).await?;
         }
 
         let publication = escape_identifier(&options.publication()).replace('\'', "''");

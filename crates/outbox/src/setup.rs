@@ -12,7 +12,8 @@ use crate::postgres::{
 /// The first version in which one backend can wait for the end of another.
 const VERSION_MIN: u32 = 140_000;
 
-/// It reads the table `given`, and only catalogs that every role may read. `to_jsonb` reaches columns that older versions lack.
+/// It reads the table `given`, and only catalogs that every role may read. `to_jsonb` reaches columns that older versions lack,
+/// and `pg_depend` the schemas of a publication.
 const FACTS: &str = "
 SELECT json_build_object(
   'server', json_build_object(
@@ -22,7 +23,7 @@ SELECT json_build_object(
     'free_slots', current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots),
     'is_standby', pg_is_in_recovery(),
     'wal_end', CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END,
-    'started_us', (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint,
+    'is_read_only', current_setting('default_transaction_read_only')::bool,
     'sender_timeout_ms', (SELECT setting::bigint FROM pg_settings WHERE name = 'wal_sender_timeout'),
     'database', (SELECT oid::bigint FROM pg_database WHERE datname = current_database()),
     'user', quote_ident(current_user),
@@ -35,6 +36,7 @@ SELECT json_build_object(
         SELECT FROM pg_partition_tree(c.oid) tree JOIN pg_class part ON part.oid = tree.relid
         WHERE part.relpersistence <> 'p' OR part.relkind = 'f'),
       'has_heirs', c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
+      'has_row_security', row_security_active(c.oid),
       'may_select', has_table_privilege(c.oid, 'SELECT'),
       'may_delete', has_table_privilege(c.oid, 'DELETE'),
       'may_publish', pg_has_role(c.relowner, 'USAGE') AND has_database_privilege(current_database(), 'CREATE'),
@@ -48,8 +50,17 @@ SELECT json_build_object(
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = given.relation),
   'publication', (SELECT json_build_object(
       'has_inserts', p.pubinsert,
-      'membership', coalesce(
-        (SELECT oid FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = given.relation), p.oid)::bigint,
+      'versions', concat_ws(' ', p.oid, p.xmin, (
+        WITH lineage AS (SELECT given.relation AS member UNION SELECT relid::oid FROM pg_partition_ancestors(given.relation))
+        SELECT string_agg(version, ' ' ORDER BY version COLLATE \"C\") FROM (
+          SELECT concat(r.oid, ':', r.xmin) FROM pg_publication_rel r JOIN lineage ON r.prrelid = member WHERE r.prpubid = p.oid
+          UNION ALL SELECT i.xmin::text FROM pg_inherits i JOIN lineage ON i.inhrelid = member
+          UNION ALL SELECT concat(listed.objid, ':', home.xmin) FROM pg_depend listing
+            JOIN pg_depend listed ON listed.classid = listing.classid AND listed.objid = listing.objid
+            JOIN pg_depend home ON home.refclassid = listed.refclassid AND home.refobjid = listed.refobjid
+            JOIN lineage ON home.classid = 'pg_class'::regclass AND home.objid = member
+            WHERE listing.refclassid = 'pg_publication'::regclass AND listing.refobjid = p.oid
+              AND listed.refclassid = 'pg_namespace'::regclass) versions (version))),
       'entry', (SELECT to_jsonb(t) FROM pg_publication_tables t
         JOIN pg_namespace n ON n.nspname = t.schemaname
         JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
@@ -94,7 +105,8 @@ pub(crate) struct ServerFacts {
     free_slots: i64,
     is_standby: bool,
     pub wal_end: Lsn,
-    pub started_us: u64,
+    /// Whether the transactions of this role are read-only by default.
+    is_read_only: bool,
     /// 0: none.
     pub sender_timeout_ms: u64,
     pub database: u32,
@@ -112,7 +124,9 @@ pub(crate) struct TableFacts {
     is_table: bool,
     is_logged: bool,
     has_heirs: bool,
-    pub may_select: bool,
+    /// Whether policies apply to this role.
+    has_row_security: bool,
+    may_select: bool,
     may_delete: bool,
     may_publish: bool,
     /// Without the generated ones, which logical decoding leaves out.
@@ -131,7 +145,8 @@ pub(crate) struct ColumnFacts {
 #[derive(Debug, Deserialize)]
 pub(crate) struct PublicationFacts {
     has_inserts: bool,
-    pub membership: u32,
+    /// The `xmin` of each catalog row that decides whether the table is published. A change that is undone leaves another.
+    pub versions: String,
     entry: Option<PublicationEntry>,
 }
 
@@ -159,6 +174,39 @@ pub(crate) struct SlotFacts {
 impl TableFacts {
     pub fn key_columns(&self) -> impl Iterator<Item = &ColumnFacts> {
         self.columns.iter().filter(|column| column.is_key)
+    }
+
+    /// The reasons why a role cannot read all its rows, each with its remedy.
+    pub fn read_faults(&self, user: &str, purpose: &str) -> Vec<String> {
+        let name = &self.name;
+        let mut faults = Vec::new();
+        if !self.may_select {
+            faults
+                .push(format!("{purpose} reads the table; run: GRANT SELECT ON {name} TO {user}"));
+        }
+        if self.has_row_security {
+            faults.push(format!(
+                "row-level security can hide rows of {name} from {purpose}; run: ALTER ROLE {user} BYPASSRLS"
+            ));
+        }
+        faults
+    }
+
+    /// The statement that deletes rows by their primary keys, which are rows of SQL's VALUES.
+    pub fn delete(&self, literals: &[String]) -> String {
+        // Another table may have taken the name.
+        let mut conditions =
+            vec![format!("{}::regclass::oid = {}", escape_literal(&self.name), self.oid)];
+        for (column, number) in self.key_columns().zip(1..) {
+            let name = escape_identifier(&column.name);
+            conditions.push(format!("relayed.{name} = keys.column{number}::{}", column.type_name));
+        }
+        format!(
+            "DELETE FROM {} AS relayed USING (VALUES {}) AS keys WHERE {}",
+            self.name,
+            literals.join(","),
+            conditions.join(" AND ")
+        )
     }
 
     /// The statement that creates a publication of its inserts.
@@ -194,6 +242,7 @@ impl DatabaseSetup {
             .map_err(|error| OutboxError::malformed(&format!("catalog ({error})")))?;
         let mut faults = found.server.faults();
         faults.extend(found.slot_fault(options));
+        faults.extend(found.write_fault(options));
         match &found.table {
             Some(table) if table.is_table => {
                 faults.extend(table_faults(table, &found.server.user, options));
@@ -241,6 +290,21 @@ impl ServerFacts {
 }
 
 impl FoundFacts {
+    fn write_fault(&self, options: &RelayOptions) -> Option<String> {
+        let purpose = match self.publication {
+            _ if options.deletes => "--delete",
+            None => "the creation of the publication",
+            Some(_) => return None,
+        };
+        self.server.is_read_only.then(|| {
+            format!(
+                "default_transaction_read_only is on, which stops {purpose}; run: \
+                 ALTER ROLE {} SET default_transaction_read_only = off",
+                self.server.user
+            )
+        })
+    }
+
     fn slot_fault(&self, options: &RelayOptions) -> Option<String> {
         let name = options.slot();
         match &self.slot {
@@ -250,11 +314,11 @@ impl FoundFacts {
             )),
             Some(slot) if !slot.is_suitable => Some(format!(
                 "slot {name} belongs to another database, or lacks the plugin pgoutput; \
-                 pass another --name or --slot"
+                 this relay needs its own --name and slot"
             )),
             Some(slot) if slot.is_invalid => Some(format!(
                 "slot {name} is invalidated, and its WAL is gone (see max_slot_wal_keep_size); \
-                 drop it, {START_AGAIN}"
+                 {START_AGAIN}"
             )),
             _ => None,
         }
@@ -263,10 +327,10 @@ impl FoundFacts {
     fn publication_fault(&self, table: &TableFacts, options: &RelayOptions) -> Option<String> {
         let name = options.publication();
         let Some(publication) = &self.publication else {
-            return match self.slot {
+            return match self.slot.as_ref().filter(|slot| slot.is_suitable) {
                 Some(_) => Some(format!(
                     "slot {} exists, but publication {name} does not; pass the slot's --publication, \
-                     or drop the slot, {START_AGAIN}",
+                     or {START_AGAIN}",
                     options.slot()
                 )),
                 None if table.may_publish => None,
@@ -281,7 +345,13 @@ impl FoundFacts {
         let lacks_column = |published: &Vec<String>| {
             let keys = table.key_columns().filter(|_| options.deletes).map(|key| key.name.as_str());
             let needed = needed_columns(options).into_iter().map(|(column, _)| column);
-            needed.chain(keys).any(|column| !published.iter().any(|name| name == column))
+            let default_type = table.columns.iter().map(|column| column.name.as_str());
+            let default_type =
+                default_type.filter(|name| *name == "type" && options.columns.event_type.is_none());
+            needed
+                .chain(keys)
+                .chain(default_type)
+                .any(|column| !published.iter().any(|name| name == column))
         };
         let flaw = match &publication.entry {
             None => "lacks the table, or publish_via_partition_root for a partitioned one",
@@ -300,8 +370,8 @@ impl FoundFacts {
 }
 
 /// The remedy after a gap in the stream.
-pub(crate) const START_AGAIN: &str =
-    "and start under a new --name, which relays all rows that the table has then";
+pub(crate) const START_AGAIN: &str = "drop the slot unless another relay or program uses it, and start under a new \
+     --name, which relays all rows that the table has then";
 
 fn table_faults(table: &TableFacts, user: &str, options: &RelayOptions) -> Vec<String> {
     let name = &table.name;
@@ -331,6 +401,8 @@ fn table_faults(table: &TableFacts, user: &str, options: &RelayOptions) -> Vec<S
     if options.deletes && !(table.may_delete && table.may_select) {
         faults
             .push(format!("--delete lacks a right; run: GRANT SELECT, DELETE ON {name} TO {user}"));
+    } else if options.deletes {
+        faults.extend(table.read_faults(user, "--delete"));
     }
     faults
 }

@@ -3,35 +3,41 @@
 //! Each append is conditional on the last position. The same row can have two positions, its own and that of the WAL behind
 //! it. So the relay skips replayed rows itself, and must know the stored position exactly.
 
+use std::pin::pin;
+
 use ottla_env::delay;
 use ottla_library::{ErrorKind, OrderedSource, Ottla, SourcePosition, SourceRecord};
+use tokio::time::{Instant, timeout};
 
 use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::history::read_position;
-use crate::limits::{DEAD_LETTER_PART_BYTES, RETRY_PAUSE_MAX};
-use crate::mapping::{ERROR_HEADER, dead_letter, row_name};
+use crate::limits::{QUOTA_DIVISOR, RETRY_PAUSE_MAX, UNTHROTTLED_APPEND_MAX, WAIT_NOTICE_INTERVAL};
 use crate::options::RelayOptions;
-use crate::position::{CommitMark, RelayPosition, position_of_part};
-
-/// The header of a dead letter that names the topic which has refused it.
-const TOPIC_HEADER: &str = "ottla.topic";
-
-/// The header of a part of a dead letter, such as `2/5`.
-const PART_HEADER: &str = "ottla.part";
+use crate::position::{CommitMark, RelayPosition};
+use crate::refusals::{RefusalReasons, UnsentRows};
 
 /// An open source.
 pub(crate) struct RelaySink<'a> {
+    ottla: &'a Ottla,
     options: &'a RelayOptions,
     source: OrderedSource,
     /// The position of the last append that has returned. A cancelled one may have passed it.
     stored: Option<SourcePosition>,
+    /// The records of one append. It shrinks under a quota.
+    records_max: usize,
 }
 
 impl<'a> RelaySink<'a> {
     /// Fences the previous relay.
-    pub async fn open(ottla: &Ottla, options: &'a RelayOptions) -> OutboxResult<Self> {
+    pub async fn open(ottla: &'a Ottla, options: &'a RelayOptions) -> OutboxResult<Self> {
         let source = patiently(async || ottla.open_source(&options.name).await).await?;
-        Ok(Self { options, stored: source.position().cloned(), source })
+        Ok(Self {
+            ottla,
+            options,
+            stored: source.position().cloned(),
+            source,
+            records_max: usize::MAX,
+        })
     }
 
     pub fn position(&self) -> OutboxResult<Option<RelayPosition>> {
@@ -65,59 +71,55 @@ impl<'a> RelaySink<'a> {
     ///
     /// # Errors
     /// Also for a refused record without a dead-letter topic. All records before it are then stored.
-    pub async fn append(&mut self, mut records: &[SourceRecord]) -> OutboxResult<()> {
-        // A refusal aborts all records of an attempt. Short attempts after it keep many refusals cheap.
+    pub async fn append(&mut self, records: Vec<SourceRecord>) -> OutboxResult<()> {
+        // A refusal aborts all records of an attempt. The next ends behind the last known refusal, which bounds the waste.
         let mut window = records.len();
-        while !records.is_empty() {
-            let (attempt, rest) = records.split_at(window.min(records.len()));
+        let mut unsent = UnsentRows::new(self.options, records);
+        while !unsent.is_empty() {
+            let attempt = unsent.first(window.min(self.records_max));
+            let count = attempt.len();
+            let begin = Instant::now();
             let Err(error) = self.try_append(attempt).await else {
-                records = rest;
-                window = 2 * attempt.len();
+                if count >= self.records_max && begin.elapsed() < UNTHROTTLED_APPEND_MAX {
+                    self.records_max *= 2;
+                }
+                unsent.remove_first(count);
+                window = 2 * count;
                 continue;
             };
-            match error.refused_record().filter(|index| *index < attempt.len()) {
-                Some(0) => {
-                    self.append_dead_letter(&records[0], &error).await?;
-                    records = &records[1..];
-                    window = 1;
+            match error.refused_record().filter(|index| *index < count) {
+                Some(index) => {
+                    let reasons = self.reasons(&error, index, &attempt[index].topic).await;
+                    window = unsent.refuse(&error, index, reasons);
                 }
-                Some(index) => window = index,
+                None if error.exceeds_quota() && count > unsent.first(1).len() => {
+                    self.records_max = count.min(self.records_max).div_ceil(QUOTA_DIVISOR);
+                    tracing::warn!(rows = self.records_max, "a quota asks for smaller appends");
+                }
                 None => return Err(error.into()),
             }
         }
-        Ok(())
+        unsent.finish()
     }
 
-    async fn append_dead_letter(
+    /// All known refusals of the last append, whose error names the record `index` of `topic`.
+    async fn reasons(
         &mut self,
-        refused: &SourceRecord,
-        reason: &ottla_library::Error,
-    ) -> OutboxResult<()> {
-        let is_dead_letter = self.options.dead_letter_topic.as_deref() == Some(&*refused.topic)
-            && refused.record.headers.last().is_some_and(|(name, _)| name == ERROR_HEADER);
-        let letter = match is_dead_letter {
-            true => refused.clone(),
-            false => {
-                let record =
-                    refused.record.clone().with_header(TOPIC_HEADER, refused.topic.to_string());
-                dead_letter(self.options, refused.position.clone(), record, &reason.to_string())?
-            }
-        };
-        let mut outcome = self.try_append(std::slice::from_ref(&letter)).await;
-        let parts = parts_of(&letter);
-        if parts.len() > 1 && outcome.as_ref().is_err_and(|error| error.refused_record().is_some())
-        {
-            outcome = self.try_append(&parts).await;
+        error: &ottla_library::Error,
+        index: usize,
+        topic: &str,
+    ) -> RefusalReasons {
+        let mut reasons = self.source.take_refusals();
+        let reason = reasons.entry(index).or_insert_with(|| error.to_string());
+        if error.kind() == ErrorKind::Denied {
+            // Kafka's protocol has one error for the lack of CREATE and of WRITE.
+            let found = self.ottla.offsets(topic).await;
+            *reason = match found.is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+                true => format!("topic {topic} does not exist, and this user may not create it"),
+                false => format!("{reason}; the user needs WRITE on it"),
+            };
         }
-        outcome.map_err(|error| match error.refused_record() {
-            Some(_) => OutboxError::fault(format!(
-                "{} cannot be produced, and its dead letter is refused too: {error}; all earlier rows \
-                 are relayed. Correct topic {}, and start again",
-                row_name(&letter.record),
-                letter.topic
-            )),
-            None => error.into(),
-        })
+        reasons
     }
 
     async fn try_append(&mut self, records: &[SourceRecord]) -> ottla_library::Result<()> {
@@ -127,25 +129,6 @@ impl<'a> RelaySink<'a> {
         }
         Ok(())
     }
-}
-
-/// A dead letter with its value in pieces. One append stores all of them or none.
-fn parts_of(letter: &SourceRecord) -> Vec<SourceRecord> {
-    let value = letter.record.value.clone().unwrap_or_default();
-    let count = value.len().div_ceil(DEAD_LETTER_PART_BYTES);
-    let part = |(index, piece): (usize, &[u8])| {
-        let mut record =
-            letter.record.clone().with_header(PART_HEADER, format!("{}/{count}", index + 1));
-        record.value = Some(value.slice_ref(piece));
-        // Without a key, the parts could reach several partitions.
-        record.partition = record.key.is_none().then_some(0);
-        let position = match index + 1 == count {
-            true => letter.position.clone(),
-            false => position_of_part(&letter.position, index as u16),
-        };
-        SourceRecord::new(position, letter.topic.clone(), record)
-    };
-    value.chunks(DEAD_LETTER_PART_BYTES).enumerate().map(part).collect()
 }
 
 /// Waits until a restore of Ottla would keep the rows up to `mark`, which have been appended.
@@ -167,7 +150,15 @@ pub(crate) async fn patiently<T>(
     mut call: impl AsyncFnMut() -> ottla_library::Result<T>,
 ) -> ottla_library::Result<T> {
     loop {
-        match call().await {
+        let begin = Instant::now();
+        let mut running = pin!(call());
+        let outcome = loop {
+            match timeout(WAIT_NOTICE_INTERVAL, &mut running).await {
+                Ok(outcome) => break outcome,
+                Err(_) => tracing::warn!("waiting for Ottla for {} s", begin.elapsed().as_secs()),
+            }
+        };
+        match outcome {
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 tracing::warn!("waiting for Ottla: {error}");
                 delay(RETRY_PAUSE_MAX).await;

@@ -4,7 +4,9 @@ use ottla_library::Ottla;
 use serde::Serialize;
 
 use crate::error::OutboxResult;
-use crate::history::{check_origin, check_slot, check_timeline, read_origin, read_position};
+use crate::history::{
+    check_origin, check_replay, check_slot, check_timeline, read_origin, read_position,
+};
 use crate::options::RelayOptions;
 use crate::postgres::{ConnectionPurpose, connect};
 use crate::setup::DatabaseSetup;
@@ -44,6 +46,24 @@ pub async fn check_database(options: &RelayOptions) -> OutboxResult<()> {
         (Ok(_), Ok(_)) => Ok(()),
         (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error),
         (Err(faults), Err(refusal)) => Err(faults.followed_by(&refusal)),
+    }
+}
+
+/// Reads the WAL that a start would skip, unless a process reads the slot. A relay has done that at its own start.
+///
+/// # Errors
+/// When it has other rows than Ottla, as after a restore of the database.
+pub async fn check_skipped_rows(ottla: &Ottla, options: &RelayOptions) -> OutboxResult<()> {
+    let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
+    let setup = DatabaseSetup::inspect(&mut queries, options).await?;
+    let stored = read_position(ottla.source_position(&options.name).await?.as_ref(), options)?;
+    let Some((stored, slot)) = stored.zip(setup.slot.filter(|slot| slot.reader.is_none())) else {
+        return Ok(());
+    };
+    match check_replay(&mut queries, &stored, &stored.origin, slot.confirmed, options).await {
+        // A relay has started meanwhile.
+        Err(error) if ["55006", "57P01"].contains(&error.sql_state()) => Ok(()),
+        outcome => outcome,
     }
 }
 

@@ -24,9 +24,7 @@ use crate::limits::{
 };
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
-use crate::postgres::{
-    DatabaseConnection, SlotMessage, escape_identifier, escape_literal, standby_status,
-};
+use crate::postgres::{DatabaseConnection, SlotMessage, standby_status};
 use crate::setup::DatabaseSetup;
 use crate::sink::{RelaySink, until_archived};
 
@@ -204,7 +202,7 @@ impl SlotSession<'_> {
             if let Some(last) = rows.records.last_mut() {
                 // The slot can then pass the transaction of this row.
                 last.position = rows.end.encode();
-                sink.append(&std::mem::take(&mut rows.records)).await?;
+                sink.append(std::mem::take(&mut rows.records)).await?;
             } else if (is_idle || rows.is_last) && rows.end.mark > sink.mark()? {
                 sink.advance(&rows.end).await?;
             } else if is_idle {
@@ -249,21 +247,8 @@ impl SlotSession<'_> {
     }
 
     async fn delete(&self, keys: DeletionKeys) -> OutboxResult<()> {
-        let table = &self.setup.table;
-        // Another table may have taken the name.
-        let mut conditions =
-            vec![format!("{}::regclass::oid = {}", escape_literal(&table.name), table.oid)];
-        for (column, number) in table.key_columns().zip(1..) {
-            let name = escape_identifier(&column.name);
-            conditions.push(format!("relayed.{name} = keys.column{number}::{}", column.type_name));
-        }
         for literals in keys.literals.chunks(DELETE_ROWS_MAX) {
-            let sql = format!(
-                "DELETE FROM {} AS relayed USING (VALUES {}) AS keys WHERE {}",
-                table.name,
-                literals.join(","),
-                conditions.join(" AND ")
-            );
+            let sql = self.setup.table.delete(literals);
             let deleted = self.queries.lock().await.query(&sql).await;
             deleted.map_err(|error| error.with_advice("--delete cannot delete relayed rows"))?;
         }

@@ -11,6 +11,7 @@ use ottla_tests::wait::SOON;
 use tokio::process::Command;
 
 use super::OutboxRig;
+use super::set_up::refusal;
 
 /// Makes `to` a copy of `from`, with its owners.
 async fn copy_folder(from: &Path, to: &Path) -> Result<()> {
@@ -64,7 +65,7 @@ async fn a_slot_or_a_table_that_is_not_the_known_one_stops_the_relay() -> Result
     database.sql("ALTER PUBLICATION ottla_outbox DROP TABLE outbox").await?;
     adopter.start_refused("lacks the table").await?;
     database.sql("ALTER PUBLICATION ottla_outbox ADD TABLE outbox").await?;
-    adopter.start_refused("has lacked the table for a time").await?;
+    adopter.start_refused("publication ottla_outbox was changed").await?;
     for _ in 0..2 {
         database.sql("SELECT pg_switch_wal(); CHECKPOINT").await?;
     }
@@ -102,6 +103,74 @@ async fn a_promotion_is_followed_and_an_older_copy_of_the_database_is_refused() 
     relay.start_refused("the database was restored").await?;
     rig.database.sql("CREATE TABLE filler AS SELECT generate_series(1, 10000)").await?;
     relay.start_refused("the database was restored").await?;
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn other_rows_at_the_same_lsns_are_neither_skipped_nor_deleted() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let mut rig = OutboxRig::start("same-lsns", &[]).await?;
+    let backup = rig.scratch.path().join("backup");
+    let mut relay = rig.relay(&[]);
+    relay.start().await?;
+    relay.stop().await?;
+    rig.database.stop().await?;
+    copy_folder(rig.database.data(), &backup).await?;
+    rig.database.restart().await?;
+    rig.insert(&["lost"]).await?;
+    relay.start().await?;
+    rig.expect(&["lost"]).await?;
+    relay.stop().await?;
+
+    rig.database.stop().await?;
+    copy_folder(&backup, rig.database.data()).await?;
+    rig.database.restart().await?;
+    rig.insert(&["anew"]).await?;
+    rig.database.sql("CREATE TABLE filler AS SELECT generate_series(1, 10000)").await?;
+    relay.flags.push("--delete".to_owned());
+    refusal(&relay, &["the database was restored"]).await?;
+    relay.start_refused("the database was restored").await?;
+    assert_eq!(rig.database.sql("SELECT aggregateid FROM outbox").await?, "anew\n");
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_change_of_the_publication_stops_the_relay_until_it_is_accepted() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("publication", &[]).await?;
+    let mut relay = rig.relay(&[]);
+    relay.start().await?;
+    relay.stop().await?;
+    let alter = "ALTER PUBLICATION ottla_outbox";
+    rig.database.sql(&format!("CREATE TABLE other (id int); {alter} ADD TABLE other")).await?;
+    rig.database.sql("VACUUM FULL FREEZE pg_publication, pg_publication_rel, outbox").await?;
+    relay.start().await?;
+    relay.stop().await?;
+
+    let mut changes =
+        vec![format!("{alter} SET (publish = 'update'); {alter} SET (publish = 'insert')")];
+    if rig.database.sql("SHOW server_version_num").await?.trim().parse::<u32>()? >= 150_000 {
+        changes.extend([
+            format!("{alter} SET TABLE outbox WHERE (type = 'x'); {alter} SET TABLE outbox"),
+            format!("{alter} SET TABLES IN SCHEMA public"),
+            "CREATE SCHEMA aside; ALTER TABLE outbox SET SCHEMA aside; ALTER TABLE aside.outbox SET SCHEMA public".to_owned(),
+        ]);
+    }
+    for (change, count) in changes.iter().zip(1..) {
+        rig.database.sql(change).await?;
+        relay.start_refused("rows may be missing").await?;
+        let output = relay.output();
+        let remedy = output.split(' ').find(|word| word.starts_with("--accept-publication="));
+        let mut accepting = rig.relay(&[remedy.unwrap()]);
+        accepting.start().await?;
+        rig.insert(&["a"]).await?;
+        rig.expect(&vec!["a"; count]).await?;
+        accepting.stop().await?;
+        relay = accepting;
+    }
+    rig.relay(&[]).start().await?;
     rig.done();
     Ok(())
 }

@@ -6,6 +6,7 @@ mod kills;
 mod logins;
 mod outages;
 mod refused;
+mod rights;
 mod rows;
 mod set_up;
 

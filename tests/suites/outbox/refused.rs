@@ -54,26 +54,83 @@ async fn a_row_that_cannot_be_produced_stops_the_relay_or_becomes_a_dead_letter(
 }
 
 #[tokio::test]
-async fn an_interrupted_first_start_continues_unless_its_rows_have_changed() -> Result<()> {
+async fn an_interrupted_first_start_continues_unless_relayed_rows_have_lost_their_place()
+-> Result<()> {
     ottla_tests::isolate!(Light, "postgres");
     let rig = OutboxRig::start("first-start", &[]).await?;
     let rows = [insert_order("a"), insert_into("NULL", "null", "'1'"), insert_order("b")];
     rig.database.sql(&rows.concat()).await?;
     let mut relay = rig.relay(&[]);
     relay.start_refused("is NULL").await?;
-    let mut other = rig.relay(&["--name=other", "--topic=other.{aggregatetype}"]);
-    other.start_refused("is NULL").await?;
     rig.database.sql(&format!("BEGIN; SAVEPOINT s; {} COMMIT", insert_order("new"))).await?;
 
-    relay.flags.extend(["--delete", "--dead-letter-topic=dead"].map(str::to_owned));
+    rig.database.sql("UPDATE outbox SET type = 'Seen' WHERE aggregateid = 'a'").await?;
+    relay.start_refused("interrupted after 1 of the 3 rows").await?;
+    relay.flags.push("--existing-rows=skip".to_owned());
     relay.start().await?;
-    rig.expect(&["a", "b", "new"]).await?;
-    rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
+    rig.expect(&["a", "new"]).await?;
+    rig.done();
+    Ok(())
+}
 
-    other.start_refused("interrupted after 1 of the 3 rows").await?;
-    other.flags.push("--existing-rows=skip".to_owned());
-    other.start().await?;
-    assert_eq!(rig.read("other.order", 2).await?.iter().map(key).collect::<Vec<_>>(), ["a", "new"]);
+#[tokio::test]
+async fn a_first_start_continues_after_its_bad_rows_are_corrected_or_deleted() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("corrected", &[]).await?;
+    rig.database.sql("ALTER TABLE outbox ADD number serial").await?;
+    let mut expected = Vec::new();
+    for (name, id) in [("uuids", "id"), ("integers", "number")] {
+        let rows = "INSERT INTO outbox (aggregateid, aggregatetype) VALUES \
+            ('a', 'order'), ('b', NULL), ('c', 'order'), ('d', NULL), ('e', 'order'), ('f', NULL), ('g', 'order')";
+        rig.database.sql(rows).await?;
+        let mut relay = rig.relay(&["--name", name, "--id-column", id, "--delete"]);
+        relay.start_refused("correct or delete it").await?;
+        rig.database.sql(&format!("BEGIN; SAVEPOINT s; {} COMMIT", insert_order("new"))).await?;
+        let correct = "UPDATE outbox SET aggregatetype = 'order' WHERE aggregateid IN ('b', 'new')";
+        rig.database.sql(correct).await?;
+        relay.start_refused("is NULL").await?;
+        rig.database.sql("DELETE FROM outbox WHERE aggregateid = 'd'").await?;
+        relay.start_refused("is NULL").await?;
+        if id == "number" {
+            rig.database.sql("DELETE FROM outbox WHERE aggregateid < 'f'").await?;
+        }
+        relay.flags.push("--dead-letter-topic=dead".to_owned());
+        relay.start().await?;
+        expected.extend(["a", "b", "c", "e", "g", "new"]);
+        rig.expect(&expected).await?;
+        rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
+        relay.stop().await?;
+    }
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn many_refused_rows_take_few_transactions() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("bulk", &[]).await?;
+    rig.create_topic("dead", &[]).await?;
+    rig.create_topic("keyed", &[("cleanup.policy", "compact")]).await?;
+    rig.create_topic("narrow", &[("max.message.bytes", "2000")]).await?;
+    let rows = "ALTER TABLE outbox DROP id, ADD id serial PRIMARY KEY;
+        INSERT INTO outbox (aggregatetype, aggregateid)
+          SELECT 'keyed', CASE WHEN number % 10 > 0 THEN number END FROM generate_series(1, 1000) number;
+        INSERT INTO outbox (aggregatetype, payload)
+          SELECT 'narrow', to_jsonb(repeat('x', number % 2 * 3000)) FROM generate_series(1, 100) number";
+    rig.database.sql(rows).await?;
+    rig.relay(&["--topic={aggregatetype}", "--dead-letter-topic=dead"]).start().await?;
+
+    assert_eq!(rig.read("keyed", 900).await?.len(), 900);
+    assert_eq!(rig.read("narrow", 50).await?.len(), 50);
+    let letters = rig.read("dead", 150).await?;
+    let ids = letters.iter().filter_map(|letter| header(letter, "id")?.parse::<u32>().ok());
+    let refused = (10..=1000).step_by(10).chain((1001..1100).step_by(2));
+    assert_eq!(ids.collect::<Vec<_>>(), refused.collect::<Vec<_>>());
+    let reason = header(&letters[0], "ottla.error").unwrap();
+    assert!(reason.ends_with("need a key"), "{reason}");
+    // Each transaction has a marker, which takes an offset.
+    let transactions = letters.windows(2).filter(|pair| pair[1].offset > pair[0].offset + 1);
+    assert!(transactions.count() < 5);
     rig.done();
     Ok(())
 }

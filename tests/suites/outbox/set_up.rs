@@ -1,8 +1,8 @@
 //! Each fault of the database's set-up is named, with its remedy.
 
 use anyhow::{Result, ensure};
-use ottla_tests::process::output;
-use ottla_tests::relay::OutboxRelay;
+use ottla_tests::process::{output, run};
+use ottla_tests::relay::{OUTBOX_TABLE, OutboxRelay};
 use ottla_tests::wait::SOON;
 
 use super::OutboxRig;
@@ -23,18 +23,28 @@ async fn the_remedies_of_the_check_lead_to_a_relay_with_the_least_rights() -> Re
         OutboxRig::start("set-up", &["wal_level=replica", "max_replication_slots=0"]).await?;
     let tables = "CREATE ROLE relay LOGIN; CREATE UNLOGGED TABLE odd (id int); CREATE TABLE heir () INHERITS (odd)";
     rig.database.sql(tables).await?;
+    let guards = "ALTER TABLE outbox ENABLE ROW LEVEL SECURITY; \
+        ALTER ROLE relay SET default_transaction_read_only = on";
+    rig.database.sql(guards).await?;
     refusal(&rig.relay(&["--table=missing"]), &["has no table missing"]).await?;
     let faults = ["--key-column", "--payload-column", "SET LOGGED", "inherit", "primary key"];
     refusal(&rig.relay(&["--table=odd", "--delete"]), &faults).await?;
 
     let url = rig.database.url().replace("postgres@", "relay@");
     let mut relay = OutboxRelay::new(&rig.scratch, &url, &rig.server.bootstrap(), &["--delete"]);
-    let errors = refusal(&relay, &["SET wal_level = logical", "max_replication_slots"]).await?;
+    refusal(&relay, &["SET wal_level = logical", "max_replication_slots"]).await?;
     relay.start_refused("wal_level").await?;
     rig.database.settings.clear();
     rig.database.restart().await?;
-    for statement in ["GRANT ", "CREATE PUBLICATION ", "ALTER ROLE "] {
-        refusal(&relay, &[statement]).await?;
+    let statements = [
+        "GRANT ",
+        "CREATE PUBLICATION ",
+        "ALTER ROLE relay SET",
+        "ALTER ROLE relay BYPASSRLS",
+        "ALTER ROLE \"relay\" REPLICATION",
+    ];
+    for statement in statements {
+        let errors = refusal(&relay, &[statement]).await?;
         let remedy = errors.lines().find_map(|line| Some(&line[line.find(statement)?..]));
         rig.database.sql(remedy.unwrap()).await?;
     }
@@ -46,6 +56,14 @@ async fn the_remedies_of_the_check_lead_to_a_relay_with_the_least_rights() -> Re
     rig.insert(&["new"]).await?;
     rig.expect(&["old", "new"]).await?;
     rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
+
+    rig.database.sql("CREATE DATABASE other").await?;
+    let mut create = rig.database.client("psql")?;
+    create.args(["-d", "other", "-c", OUTBOX_TABLE]);
+    run(create, SOON).await?;
+    let url = format!("postgres://postgres@127.0.0.1:{}/other", rig.database.port());
+    let neighbour = OutboxRelay::new(&rig.scratch, &url, &rig.server.bootstrap(), &[]);
+    assert!(!refusal(&neighbour, &["another database"]).await?.contains("drop"));
     rig.done();
     Ok(())
 }

@@ -5,12 +5,15 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use ottla_client::cluster::broker_addresses;
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::kafka::KafkaClient;
 use ottla_config::{ByteSize, parse_size};
 use ottla_env::delay;
 use ottla_library::{Options, Ottla};
+use ottla_model::HostPort;
+use ottla_operations::topic_rights::write_obstacle;
 use ottla_outbox::{
     DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError, OutboxErrorKind,
-    RelayOptions, RelayStatus, check_database, relay_status, run_relay,
+    RelayOptions, check_database, check_skipped_rows, relay_status, run_relay,
 };
 use ottla_telemetry::logs;
 use tokio::time::Instant;
@@ -46,6 +49,12 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause between two attempts to reach the cluster at the start.
 const START_PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause between two looks at the relay's namespace.
+const NAMESPACE_PAUSE: Duration = Duration::from_secs(2);
+
+/// The successive refusals after which a namespace counts as deleted. A broker that stops can cause one.
+const NAMESPACE_REFUSALS_MAX: usize = 3;
 
 const COLUMNS_HEADING: &str = "Records";
 
@@ -99,6 +108,9 @@ struct RelayFlags {
     /// Publication [default: ottla_NAME]
     #[arg(long)]
     publication: Option<String>,
+    /// Continue after a change of the publication that has hidden no row. The error names the revision.
+    #[arg(long, value_name = "REVISION")]
+    accept_publication: Option<String>,
     /// Let a new source continue a slot that exists, from the slot's position.
     #[arg(long)]
     adopt_slot: bool,
@@ -158,6 +170,7 @@ impl RelayFlags {
             name: self.name.clone(),
             slot: self.slot.clone(),
             publication: self.publication.clone(),
+            accepted_publication: self.accept_publication.clone(),
             topic: self.record.topic.parse().map_err(failure_of)?,
             columns: OutboxColumns {
                 id: self.record.id_column.clone(),
@@ -197,22 +210,57 @@ pub fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
 
 async fn run(cluster: &NodeAddress, options: &RelayOptions) -> Result<(), Failure> {
     let mut signals = Signals::watch().map_err(Failure::new)?;
-    let ottla = tokio::select! {
+    let brokers = tokio::select! {
         biased;
         _ = signals.next() => return Ok(()),
-        ottla = Box::pin(connect_within(cluster, options.start_timeout)) => ottla?,
+        brokers = Box::pin(brokers_within(cluster, options.start_timeout)) => brokers?,
     };
+    let ottla = Options::new().connect_as(brokers.clone(), context()).map_err(Failure::new)?;
     let stop = async {
         tracing::info!("{}: stopping", signals.next().await);
     };
-    Box::pin(run_relay(&ottla, options, stop)).await.map_err(failure_of)
+    tokio::select! {
+        biased;
+        Some(failure) = Box::pin(until_namespace_lost(&brokers)) => {
+            Err(failure.with_advice("the relay's slot retains WAL until it is dropped"))
+        }
+        outcome = Box::pin(run_relay(&ottla, options, stop)) => outcome.map_err(failure_of),
+    }
+}
+
+/// Waits until the brokers keep refusing the namespace of `--namespace`; `None` without one. To the library, that is an outage.
+async fn until_namespace_lost(brokers: &[HostPort]) -> Option<Failure> {
+    let context = context();
+    context.security.namespace.as_ref()?;
+    let mut refusals = 0;
+    loop {
+        match KafkaClient::connect(&context, brokers).await {
+            Ok(mut client) => {
+                refusals = 0;
+                while client.brokers().await.is_ok() {
+                    delay(NAMESPACE_PAUSE).await;
+                }
+            }
+            Err(failure) if failure.is_not_found() => {
+                refusals += 1;
+                if refusals == NAMESPACE_REFUSALS_MAX {
+                    return Some(failure);
+                }
+            }
+            Err(_) => refusals = 0,
+        }
+        delay(NAMESPACE_PAUSE).await;
+    }
 }
 
 /// Waits for a cluster that starts together with the relay.
-async fn connect_within(cluster: &NodeAddress, timeout: Duration) -> Result<Ottla, Failure> {
+async fn brokers_within(
+    cluster: &NodeAddress,
+    timeout: Duration,
+) -> Result<Vec<HostPort>, Failure> {
     let begin = Instant::now();
     loop {
-        match Box::pin(connect(cluster)).await {
+        match Box::pin(known_brokers(cluster)).await {
             Err(failure) if may_pass(&failure) && begin.elapsed() < timeout => {
                 tracing::warn!("{failure}; trying again");
                 delay(START_PAUSE).await;
@@ -227,7 +275,7 @@ fn may_pass(failure: &Failure) -> bool {
 }
 
 /// The library knows the given brokers and the present ones, so it outlasts either.
-async fn connect(cluster: &NodeAddress) -> Result<Ottla, Failure> {
+async fn known_brokers(cluster: &NodeAddress) -> Result<Vec<HostPort>, Failure> {
     let mut brokers = cluster.bootstrap().await?;
     let metadata = cluster.broker().await?.brokers().await?;
     for broker in broker_addresses(&metadata).into_values() {
@@ -235,21 +283,28 @@ async fn connect(cluster: &NodeAddress) -> Result<Ottla, Failure> {
             brokers.push(broker);
         }
     }
-    Options::new().connect_as(brokers, context()).map_err(Failure::new)
+    Ok(brokers)
 }
 
-async fn read_status(
-    args: &InspectRelayArgs,
-    options: &RelayOptions,
-) -> Result<RelayStatus, Failure> {
-    let ottla = Box::pin(connect(&args.node.address)).await?;
-    Box::pin(relay_status(&ottla, options)).await.map_err(failure_of)
+async fn connect(cluster: &NodeAddress) -> Result<Ottla, Failure> {
+    let brokers = Box::pin(known_brokers(cluster)).await?;
+    Options::new().connect_as(brokers, context()).map_err(Failure::new)
 }
 
 async fn check(args: &InspectRelayArgs) -> Result<(), Failure> {
     let options = args.relay.options()?;
     Box::pin(check_database(&options)).await.map_err(failure_of)?;
-    let status = read_status(args, &options).await?;
+    let ottla = Box::pin(connect(&args.node.address)).await?;
+    let status = Box::pin(relay_status(&ottla, &options)).await.map_err(failure_of)?;
+    Box::pin(check_skipped_rows(&ottla, &options)).await.map_err(failure_of)?;
+    let mut broker = args.node.address.broker().await?;
+    let mut obstacles = Vec::new();
+    for topic in options.fixed_topics() {
+        obstacles.extend(Box::pin(write_obstacle(&mut broker, topic)).await?);
+    }
+    if !obstacles.is_empty() {
+        return Err(Failure::of_lines(&obstacles));
+    }
     match args.node.output {
         OutputFormat::Json => print_json("OutboxRelay", &[status]),
         OutputFormat::Table => {
@@ -260,7 +315,9 @@ async fn check(args: &InspectRelayArgs) -> Result<(), Failure> {
 }
 
 async fn status(args: &InspectRelayArgs) -> Result<(), Failure> {
-    let status = read_status(args, &args.relay.options()?).await?;
+    let options = args.relay.options()?;
+    let ottla = Box::pin(connect(&args.node.address)).await?;
+    let status = Box::pin(relay_status(&ottla, &options)).await.map_err(failure_of)?;
     if args.node.output == OutputFormat::Json {
         return print_json("OutboxRelay", &[status]);
     }

@@ -33,9 +33,10 @@ const SETTINGS: [(&str, &str); 10] = [
     ("synchronous_commit", "local"),
 ];
 
-/// A database without an encoding may hold any bytes, which must pass unchecked.
-const KEEP_RAW_BYTES: &str = "SELECT set_config('client_encoding', 'SQL_ASCII', false) \
-                              WHERE current_setting('server_encoding') = 'SQL_ASCII'";
+/// A database without an encoding may hold any bytes, which must pass unchecked. Not every version has the two time-outs.
+const LATER_SETTINGS: &str = "
+SELECT set_config('client_encoding', 'SQL_ASCII', false) WHERE current_setting('server_encoding') = 'SQL_ASCII';
+SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
 // The requests of the server during a login.
 const ACCEPTED: u32 = 0;
@@ -146,7 +147,7 @@ async fn attempt(
     connection.send_with(|bytes| frontend::startup_message(parameters, bytes)).await?;
     log_in(&mut connection, address, certificate_hash).await?;
     connection.until_ready().await?;
-    connection.query(KEEP_RAW_BYTES).await?;
+    connection.query(LATER_SETTINGS).await?;
     Ok(connection)
 }
 

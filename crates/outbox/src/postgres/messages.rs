@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes};
 use ottla_model::TimestampMs;
 
 use crate::error::{OutboxError, OutboxResult};
-use crate::position::Lsn;
+use crate::position::{CommitIdentity, Lsn};
 
 /// PostgreSQL's times begin with the year 2000.
 const EPOCH_MS: i64 = 946_684_800_000;
@@ -27,11 +27,11 @@ pub(crate) enum SlotMessage {
         end: Lsn,
         wants_reply: bool,
     },
-    /// The rows of a committed transaction follow. Its commit record begins at `commit`.
+    /// The rows of a committed transaction follow.
     Begin {
-        commit: Lsn,
+        commit: CommitIdentity,
     },
-    /// That record ends at `end`.
+    /// Its commit record ends at `end`.
     Commit {
         end: Lsn,
     },
@@ -66,9 +66,10 @@ impl SlotMessage {
         }
     }
 
-    fn of_output(mut bytes: &[u8]) -> Option<Self> {
+    /// A message of `pgoutput` alone.
+    pub fn of_output(mut bytes: &[u8]) -> Option<Self> {
         match bytes.try_get_u8().ok()? {
-            b'B' => Some(Self::Begin { commit: Lsn(bytes.try_get_u64().ok()?) }),
+            b'B' => Some(Self::Begin { commit: CommitIdentity::read(&mut bytes).ok()? }),
             // Flags and the record's beginning precede its end.
             b'C' => Some(Self::Commit { end: Lsn(bytes.get(9..)?.try_get_u64().ok()?) }),
             b'R' => relation(bytes),
