@@ -3,6 +3,7 @@
 mod failures;
 mod http;
 mod library;
+mod tenants;
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
