@@ -154,7 +154,7 @@ impl<'a> ExistingScan<'a> {
     }
 
     /// Whether the cursors still tell the `done` relayed rows from the others.
-    pub async fn is_decisive(
+    pub async fn proves_cursors(
         mut self,
         connection: &mut DatabaseConnection,
         done: u64,

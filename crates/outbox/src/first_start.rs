@@ -135,7 +135,7 @@ impl FirstStart<'_, '_> {
             visible = VisibleRows::Changed(inserted.ok_or_else(|| self.changed(done, progress))?);
         }
         let scan = ExistingScan::new(self.options, self.setup, &visible, progress);
-        match scan.is_decisive(self.replication, done).await? {
+        match scan.proves_cursors(self.replication, done).await? {
             true => Ok(visible),
             false => Err(self.changed(done, progress)),
         }
