@@ -302,7 +302,8 @@ fn licences_allow_what_we_do() -> Result<()> {
     let metadata = metadata(&[])?;
     let mut refused = Vec::new();
     for package in list(&metadata, "packages") {
-        let (name, licence) = (text(package, "name"), text(package, "license"));
+        let name = text(package, "name");
+        let licence = text(package, "license");
         let excepted = LICENCE_EXCEPTIONS
             .iter()
             .any(|(known, allowed)| *known == name && licence.starts_with(allowed));
@@ -319,6 +320,6 @@ fn licences_allow_what_we_do() -> Result<()> {
 fn allowed(expression: &str) -> bool {
     expression.split(" AND ").all(|part| {
         let part = part.trim().trim_start_matches('(').trim_end_matches(')');
-        part.replace('/', " OR ").split(" OR ").any(|one| LICENCES.contains(&one.trim()))
+        part.replace('/', " OR ").split(" OR ").any(|licence| LICENCES.contains(&licence.trim()))
     })
 }

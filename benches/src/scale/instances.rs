@@ -42,7 +42,7 @@ struct ControllerMemory {
     resident_bytes: u64,
 }
 
-/// See the module.
+/// Measures the memory of waiting instances, and the recovery of their engine.
 pub async fn run() -> Result<()> {
     let instances = setting("OTTLA_SCALE_INSTANCES", 1_000_000)?;
     let half = instances / 2;

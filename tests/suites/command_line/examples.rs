@@ -294,8 +294,9 @@ async fn the_other_examples_work_on_a_cluster() -> Result<()> {
         if noun != before {
             nodes.extend(prepare(&mut machine, noun).await?);
         }
-        let needs_orders =
-            page.iter().any(|one| one.line.contains("orders") || one.line.contains("billing"));
+        let needs_orders = page
+            .iter()
+            .any(|example| example.line.contains("orders") || example.line.contains("billing"));
         if needs_orders && !["pipeline", "source"].contains(&noun) {
             machine.run(ORDERS).await?;
         }
