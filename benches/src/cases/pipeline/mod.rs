@@ -1,7 +1,7 @@
 //! A pipeline of three stages, beside the same stages chained by hand with transactions.
 //!
 //! Both chains run on one node, with librdkafka, a thread for each stage, and the same source and output. The chain by
-//! hand runs with each of its [`BATCHINGS`], and each of its figures is the best of these.
+//! hand runs with each of its [`BATCHINGS`], the pipeline with each of its [`RUNNING_BOUNDS`]. Each figure is the best of these.
 
 mod by_hand;
 mod clients;
@@ -22,6 +22,7 @@ use crate::side::Side;
 use crate::targets::pipeline::{Comparison, LOW_RATE_LATENCY, MODERATE_RATE_LATENCY, RATE};
 use by_hand::{BATCHINGS, Batching};
 use load::ChainEnds;
+use workers::RUNNING_BOUNDS;
 
 const STAGES: [&str; 3] = ["first", "second", "third"];
 /// Those of the source, the output, and the input of each stage.
@@ -75,9 +76,9 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
         let pipeline;
         if run.is_multiple_of(2) {
             by_hand = site.best_by_hand(run).await?;
-            pipeline = site.pipeline(run).await?;
+            pipeline = site.best_pipeline(run).await?;
         } else {
-            pipeline = site.pipeline(run).await?;
+            pipeline = site.best_pipeline(run).await?;
             by_hand = site.best_by_hand(run).await?;
         }
         compare(bench, RATE, by_hand.records_per_second, pipeline.records_per_second);
@@ -121,17 +122,26 @@ impl Site {
         Ok(figures)
     }
 
-    async fn pipeline(&self, run: u64) -> Result<Figures> {
+    async fn best_pipeline(&self, run: u64) -> Result<Figures> {
+        let mut best = Figures::WORST;
+        for running_max in RUNNING_BOUNDS {
+            let figures = self.pipeline(&format!("run-{run}-{running_max}"), running_max).await?;
+            println!("  maxRunning {running_max}: {figures:.1?}");
+            best = best.best_of(figures);
+        }
+        Ok(best)
+    }
+
+    async fn pipeline(&self, name: &str, running_max: u32) -> Result<Figures> {
         let bootstrap = self.node.bootstrap();
-        let name = format!("run-{run}");
         let source = format!("{name}-source");
         let output = format!("{name}-output");
         topic::create(&bootstrap, &source, PARTITIONS).await?;
         topic::create(&bootstrap, &output, PARTITIONS).await?;
-        let file = workers::declaration(&name, &source, &output);
+        let file = workers::declaration(name, &source, &output, running_max);
         pipeline::apply(&self.node, &self.scratch, &file).await?;
         let figures = self.measure(&source, &output, &|stage, stop| {
-            workers::run_worker(&bootstrap, &name, STAGES[stage], stop)
+            workers::run_worker(&bootstrap, name, STAGES[stage], stop)
         })?;
         self.node.ask(&format!("pipeline delete {name} --yes")).await?;
         topic::delete(&bootstrap, &source).await?;

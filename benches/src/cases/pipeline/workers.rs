@@ -13,8 +13,8 @@ use super::clients::{IDLE_POLL, Writer, subscribe};
 use super::load::Order;
 use super::{PARTITIONS, STAGES};
 
-/// About as many records as a consumer of the other chain prefetches.
-const RUNNING_MAX: u32 = 100_000;
+/// Values of `maxRunning`: the default, and about as many records as a consumer of the other chain prefetches.
+pub const RUNNING_BOUNDS: [u32; 2] = [10_000, 100_000];
 
 #[derive(Deserialize)]
 struct Task<'a> {
@@ -42,7 +42,7 @@ struct TaskResult<'a> {
 }
 
 /// The file that declares it. Each stage receives the output of the one before, and only the last publishes its own.
-pub fn declaration(name: &str, source: &str, output: &str) -> String {
+pub fn declaration(name: &str, source: &str, output: &str, running_max: u32) -> String {
     let stages = STAGES.iter().enumerate().map(|(index, stage)| {
         let outputs = if index + 1 == STAGES.len() {
             json!([{"name": "order", "topic": output}])
@@ -54,7 +54,7 @@ pub fn declaration(name: &str, source: &str, output: &str) -> String {
     });
     let stages: Vec<_> = stages.collect();
     let pipeline =
-        json!({"name": name, "source": source, "maxRunning": RUNNING_MAX, "stages": stages});
+        json!({"name": name, "source": source, "maxRunning": running_max, "stages": stages});
     json!({"pipelines": [pipeline]}).to_string()
 }
 
