@@ -4,9 +4,11 @@
 //! bound in two steps, so that their tasks wait for workers. The case fails if the controllers' state grows by a byte for
 //! each of a million instances, or their allocations by eight, which is the size of an offset.
 //!
-//! A controller's allocations also rise in single steps of about 10 MB under load. A cost for each instance shows in both
-//! halves of the instances, so the smaller growth of the two counts.
+//! Inline records pass through a controller's bounded caches, so another topic fills those first. A controller's
+//! allocations also rise in single steps of about 10 MB under load. A cost for each instance shows in both halves of the
+//! instances, so the smaller growth of the two counts.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -23,6 +25,9 @@ use crate::table::{Table, mib, one_digit};
 
 /// The name of the pipeline, and of its source.
 const NAME: &str = "orders";
+/// A topic without a pipeline, and enough of its records to fill the caches of the controllers.
+const FILLER: &str = "filler";
+const FILLER_RECORDS: u64 = 1_500_000;
 const PARTITIONS: i32 = 4;
 const BATCH_RECORDS: u64 = 1_000;
 /// `maxRunning` while the instances wait in the source.
@@ -54,6 +59,8 @@ pub async fn run() -> Result<()> {
     let mut cluster = Cluster::new(&scratch, 3, &["a"], None)?.with_http()?;
     cluster.start().await?;
     topic::create(&cluster.bootstrap(), NAME, PARTITIONS).await?;
+    topic::create(&cluster.bootstrap(), FILLER, PARTITIONS).await?;
+    write_orders(&cluster.bootstrap(), FILLER, 0..FILLER_RECORDS).await?;
     let table = Table::begin(&[
         "waiting in the source",
         "waiting for workers",
@@ -70,7 +77,7 @@ pub async fn run() -> Result<()> {
     for (records, running) in
         [(FEW, FEW), (half, FEW), (instances, FEW), (instances, half), (instances, instances)]
     {
-        write_orders(&cluster.bootstrap(), written, records).await?;
+        write_orders(&cluster.bootstrap(), NAME, written..records).await?;
         written = records;
         let stages = json!([{"name": "work"}]);
         let declared =
@@ -87,16 +94,16 @@ pub async fn run() -> Result<()> {
     check_growth("for workers", rows[2], rows[3], rows[4])
 }
 
-/// Writes the orders from `first` to before `end`. A value has about 100 bytes.
-async fn write_orders(bootstrap: &str, first: u64, end: u64) -> Result<()> {
+/// Writes the orders with these numbers. A value has about 100 bytes.
+async fn write_orders(bootstrap: &str, name: &str, orders: Range<u64>) -> Result<()> {
     let mut client = RawClient::connect(bootstrap).await?;
     let text = "x".repeat(70);
-    for batch in first / BATCH_RECORDS..end / BATCH_RECORDS {
+    for batch in orders.start / BATCH_RECORDS..orders.end / BATCH_RECORDS {
         let numbers = batch * BATCH_RECORDS..(batch + 1) * BATCH_RECORDS;
         let values: Vec<String> =
             numbers.map(|number| json!({"number": number, "text": text}).to_string()).collect();
         let records = topic::batch(&values, Clock::system().now().0, None)?;
-        let request = topic::produce_request(NAME, (batch % PARTITIONS as u64) as i32, records);
+        let request = topic::produce_request(name, (batch % PARTITIONS as u64) as i32, records);
         let response = client.call(version::PRODUCE, &request).await?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         ensure!(partitions.all(|partition| partition.error_code == 0), "{response:?}");
