@@ -92,7 +92,7 @@ impl ConnectWorker {
         let own =
             format!("bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:{port}\n{more}");
         fs::write(&settings, format!("{SETTINGS}{own}"))?;
-        let mut command = jvm::command("kafka")?;
+        let mut command = jvm::command("kafka/connect")?;
         command.args(["-Xmx256m", "-Dlog4j2.level=WARN", &jvm::allow_token_url(token_url)]);
         command.arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(settings);
         let log = scratch.path().join(format!("connect-{id}.log"));

@@ -71,7 +71,7 @@ version_of() {
     iceberg) checksum tests/clients/iceberg/requirements.txt ;;
     iceberg-catalog) checksum tests/clients/iceberg-catalog ;;
     iceberg-sink) checksum benches/iceberg-sink/pom.xml benches/iceberg-sink/*.java ;;
-    kafka) checksum tests/tools/kafka/pom.xml ;;
+    kafka) checksum tests/tools/kafka ;;
     python) checksum tests/clients/python/requirements.txt ;;
     kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
     old-confluent) echo "$OLD_CONFLUENT_VERSION" ;;
@@ -355,7 +355,7 @@ install_iceberg_sink() {
   need_maven
   rm -rf "$to"
   copy_jars benches/iceberg-sink/pom.xml "$to/plugins/sink"
-  javac -proc:none -d "$to/classes" -cp "$tools/kafka/*:$to/plugins/sink/*" benches/iceberg-sink/*.java
+  javac -proc:none -d "$to/classes" -cp "$tools/kafka/connect/*:$to/plugins/sink/*" benches/iceberg-sink/*.java
   mkdir -p "$to/classes/META-INF/services"
   echo RegistryAvroConverter >"$to/classes/META-INF/services/org.apache.kafka.connect.storage.Converter"
   jar -cf "$to/plugins/sink/converter.jar" -C "$to/classes" .
@@ -372,6 +372,7 @@ install_kafka() {
   need_maven
   rm -rf "$tools/kafka"
   copy_jars tests/tools/kafka/pom.xml "$tools/kafka"
+  copy_jars tests/tools/kafka/connect/pom.xml "$tools/kafka/connect"
 }
 
 # The jars against which the Java package is compiled.

@@ -149,7 +149,7 @@ impl CopyTarget {
         fs::write(&settings, recommended + &own)?;
         let mut command = Command::new("java");
         command.args(["-Xmx1G", "-XX:+UseG1GC", "-Dlog4j2.level=WARN", "-cp"]);
-        command.arg(format!("{}/*", tool("kafka")?.display()));
+        command.arg(format!("{}/*", tool("kafka/connect")?.display()));
         command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(settings);
         let log = self.scratch.path().join("mirror-maker.log");
         self.mirror_maker = Some(Process::start("mirror-maker", command, &log)?);

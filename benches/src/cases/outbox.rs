@@ -133,7 +133,7 @@ impl OutboxEnds {
         )?;
         let mut command = Command::new("java");
         command.args(["-Xmx1G", "-XX:+UseG1GC", "-Dlog4j2.level=WARN", "-cp"]);
-        command.arg(format!("{}/*", tool("kafka")?.display()));
+        command.arg(format!("{}/*", tool("kafka/connect")?.display()));
         command.arg("org.apache.kafka.connect.cli.ConnectStandalone").args([worker, connector]);
         Ok(command)
     }

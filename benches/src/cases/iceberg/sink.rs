@@ -59,7 +59,7 @@ impl SinkWorker {
         let mut command = Command::new("java");
         // This collector takes the least processor time, and pauses do not matter to a sink.
         command.args(["-Xmx1G", "-XX:+UseParallelGC", "-Dlog4j2.level=WARN", "-cp"]);
-        command.arg(format!("{}/*", tool("kafka")?.display()));
+        command.arg(format!("{}/*", tool("kafka/connect")?.display()));
         command.arg("org.apache.kafka.connect.cli.ConnectStandalone").arg(settings);
         let log = scratch.path().join(format!("sink-{run}.log"));
         let mut process = Process::start("iceberg-sink", command, &log)?;
