@@ -215,7 +215,7 @@ async fn after_the_steps_of_the_page_applications_find_what_they_had_in_kafka() 
     shell(here, copy).await?;
     let settings = mirror.strip_prefix("connect-mirror-maker.sh ").context("another mirror")?;
     fs::write(here.join(settings), blocks("properties", kafka, ottla)?.concat())?;
-    let mut command = jvm::command("kafka")?;
+    let mut command = jvm::command("kafka/connect")?;
     command.args([
         "-Xmx256m",
         "-Dlog4j2.level=WARN",

@@ -121,7 +121,7 @@ fn start(scratch: &Scratch, sources: &[(&str, String)], west: &str) -> Result<Pr
         clusters.push_str(&format!("{name}.bootstrap.servers={source}\n"));
     }
     fs::write(&settings, format!("{SETTINGS}{clusters}"))?;
-    let mut command = jvm::command("kafka")?;
+    let mut command = jvm::command("kafka/connect")?;
     command.args(["-Xmx256m", "-Dlog4j2.level=WARN"]);
     command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(settings);
     Process::start("mirror-maker", command, &scratch.path().join("mirror-maker.log"))
