@@ -12,7 +12,6 @@
 
 use std::borrow::Cow;
 
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
@@ -23,6 +22,7 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::configs::values::{LIST, PASSWORD, STRING};
 use ottla_service::{ConfigReader, ConfigResource, DescribedConfig, ResourceKind, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::{Handler, list_response};
 use crate::errors::KafkaError as _;
@@ -46,7 +46,13 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     let reader = service.read_configs(caller, body.resources.iter().map(resource).collect()).await;
     let element = |at: usize| {
         let named = &body.resources[at];
-        result(&body, named, describe(&reader, named))
+        let shown = |config: DescribedConfig| {
+            let text = StrBytes::from_static_str(config.documentation);
+            let text = Some(text).filter(|_| body.include_documentation);
+            let hidden = reader.hidden_value(&config);
+            shown(config, hidden, body.include_synonyms).with_documentation(text)
+        };
+        result(named, describe(&reader, named).map(|all| all.into_iter().map(shown).collect()))
     };
     let encoded =
         match list_response::encode(&encoder, responses, body.resources.len(), element).await? {
@@ -62,27 +68,19 @@ fn resource(named: &DescribeConfigsResource) -> ConfigResource<'_> {
 }
 
 fn refused(request: &DescribeConfigsRequest, error: &ServiceError) -> DescribeConfigsResponse {
-    let results = request.resources.iter().map(|named| result(request, named, Err(error.clone())));
+    let results = request.resources.iter().map(|named| result(named, Err(error.clone())));
     DescribeConfigsResponse::default().with_results(results.collect())
 }
 
 fn result(
-    request: &DescribeConfigsRequest,
     named: &DescribeConfigsResource,
-    described: Result<Vec<DescribedConfig>, ServiceError>,
+    described: Result<Vec<DescribeConfigsResourceResult>, ServiceError>,
 ) -> DescribeConfigsResult {
     let result = DescribeConfigsResult::default()
         .with_resource_type(named.resource_type)
         .with_resource_name(named.resource_name.clone());
     match described {
-        Ok(configs) => {
-            let results = configs.into_iter().map(|config| {
-                let text = StrBytes::from_static_str(config.documentation);
-                let text = Some(text).filter(|_| request.include_documentation);
-                shown(config, request.include_synonyms).with_documentation(text)
-            });
-            result.with_configs(results.collect())
-        }
+        Ok(configs) => result.with_configs(configs),
         // A missing topic has an empty text in Kafka.
         Err(error) => {
             let message = error.text().unwrap_or_default();
@@ -115,7 +113,12 @@ impl ErrorCodes for DescribeConfigsResult {
     }
 }
 
-fn shown(config: DescribedConfig, synonyms: bool) -> DescribeConfigsResourceResult {
+/// `hidden` is a value between the config's own and its default.
+fn shown(
+    config: DescribedConfig,
+    hidden: Option<(String, i8)>,
+    synonyms: bool,
+) -> DescribeConfigsResourceResult {
     let synonym = |(name, (value, source)): (StrBytes, (String, i8))| {
         DescribeConfigsSynonym::default()
             .with_name(name)
@@ -130,7 +133,8 @@ fn shown(config: DescribedConfig, synonyms: bool) -> DescribeConfigsResourceResu
     let own = is_set.then(|| (name.clone(), (config.value.clone(), config.source)));
     let inherited =
         config.name_of_brokers.map(StrBytes::from_static_str).zip(config.inherited.clone());
-    let all = own.into_iter().chain(inherited).map(synonym);
+    let hidden = hidden.map(|value| (name.clone(), value));
+    let all = own.into_iter().chain(hidden).chain(inherited).map(synonym);
     let synonyms = if synonyms { all.collect() } else { Vec::new() };
     // A number or a password without a value is null.
     let has_value = !config.value.is_empty() || [STRING, LIST].contains(&config.value_type);
@@ -179,7 +183,7 @@ mod tests {
                 value_type: LONG,
                 documentation: "A config.",
             };
-            let synonyms = shown(config, true).synonyms.into_iter();
+            let synonyms = shown(config, None, true).synonyms.into_iter();
             synonyms.map(|synonym| (synonym.name.to_string(), synonym.source)).collect::<Vec<_>>()
         };
         let named = |name: &str, source: i8| (name.to_owned(), source);

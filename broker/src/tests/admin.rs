@@ -17,6 +17,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::*;
+use ottla_wire::apis::ApiKey;
 
 use super::versions::versions;
 use super::*;
@@ -443,6 +444,9 @@ async fn configs_of_brokers_without_an_effect_are_kept_and_the_others_refused() 
         ("", "log.retention.ms", Some("soon"), 40),
         ("one", "num.io.threads", Some("5"), 42),
         ("1", "leader.replication.throttled.rate", None, 0),
+        ("1", "sasl.kerberos.min.time.before.relogin", Some("58000"), 0),
+        ("1", "listener.name.outer.num.network.threads", Some("4"), 0),
+        ("1", "listener.name.outer.ssl.keystore.password", Some("secret"), 42),
     ] {
         let response = client.call(1, &alter(broker, config, value)).await;
         assert_eq!(response.responses[0].error_code, code, "{broker} {config}: {response:?}");
@@ -453,15 +457,24 @@ async fn configs_of_brokers_without_an_effect_are_kept_and_the_others_refused() 
             .with_resource_name(text(broker))
             .with_configuration_keys(Some(vec![text(config)]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let configs = client.call(4, &request).await.results.remove(0).configs;
-        let shown = configs.into_iter().map(|c| (c.value.unwrap().to_string(), c.config_source));
-        shown.collect::<Vec<_>>()
+        let mut results = client.call(4, &request.with_include_synonyms(true)).await.results;
+        let Some(config) = results.remove(0).configs.pop() else { return Vec::new() };
+        let first = &config.synonyms[0];
+        assert_eq!((&config.value, config.config_source), (&first.value, first.source));
+        let synonyms = config.synonyms.into_iter();
+        synonyms.map(|other| format!("{} by {}", other.value.unwrap(), other.source)).collect()
     };
-    let one = |value: &str, source| vec![(value.to_owned(), source)];
-    assert_eq!(describe(&mut client, "", "log.cleaner.threads").await, one("3", 3));
-    assert_eq!(describe(&mut client, "1", "log.cleaner.threads").await, one("5", 2));
-    assert_eq!(describe(&mut client, "1", "log.flush.interval.ms").await, one("5", 2));
-    assert_eq!(describe(&mut client, "1", "num.io.threads").await, one("16", 3));
-    assert_eq!(describe(&mut client, "1", "num.network.threads").await, one("3", 5));
-    assert_eq!(describe(&mut client, "", "num.network.threads").await, []);
+    for (broker, config, synonyms) in [
+        ("", "log.cleaner.threads", &["3 by 3"][..]),
+        ("1", "log.cleaner.threads", &["5 by 2", "3 by 3", "1 by 5"]),
+        ("1", "log.flush.interval.ms", &["5 by 2", "9223372036854775807 by 5"]),
+        ("1", "num.io.threads", &["16 by 3", "8 by 5"]),
+        ("1", "num.network.threads", &["3 by 5"]),
+        ("", "num.network.threads", &[]),
+        ("1", "sasl.kerberos.min.time.before.relogin", &["58000 by 2", "60000 by 5"]),
+        ("1", "listener.name.outer.num.network.threads", &["4 by 2", "3 by 5"]),
+        ("1", "listener.name.outer.ssl.keystore.password", &[]),
+    ] {
+        assert_eq!(describe(&mut client, broker, config).await, synonyms, "{broker} {config}");
+    }
 }

@@ -108,6 +108,11 @@ impl ConfigReader<'_> {
         own.flat_map(|topic| topic::describe_mirror(&topic)).collect()
     }
 
+    /// The value for all brokers that a broker's own value hides, with its source: a further synonym.
+    pub fn hidden_value(&self, config: &DescribedConfig) -> Option<(String, i8)> {
+        broker::hidden_value(&self.set.as_ref().ok()?.entities, config)
+    }
+
     /// All configs of a resource, also those that were never set.
     pub fn describe(
         &self,

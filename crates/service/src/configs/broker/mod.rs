@@ -7,13 +7,18 @@
 //! every partition: such a value would hold for some records of a topic and not for others. So it is refused, with
 //! the command to type instead.
 
+mod accepted;
 mod capacity;
 mod config;
 mod page;
 mod security;
+mod streams;
 mod table;
 
 pub use page::reference_page;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_control_api::{
@@ -67,7 +72,9 @@ pub fn describe(
     }
     let level = context.cluster.feature_level();
     let defaults = BrokerOptions::default();
-    let all = BROKER_CONFIGS.iter().map(|config| {
+    let of_one = set.get(&entity(name)).filter(|_| !name.is_empty());
+    let of_all = set.get(&entity(""));
+    let described = |shown: Cow<'static, str>, config: &BrokerConfig| {
         let is_live = config.is_live();
         let value = match config.origin {
             ConfigOrigin::Protection(_, value) => value(protections),
@@ -75,25 +82,41 @@ pub fn describe(
         };
         let is_changed = value != config.initial_value(&defaults, level);
         let default = (value, if is_changed { SOURCE_BROKER } else { SOURCE_DEFAULT });
-        let set_for = |name, source| {
-            let value = set.get(&entity(name))?.get(config.name)?;
-            is_live.then(|| (value.clone(), source))
-        };
-        let of_one = set_for(name, SOURCE_ONE_BROKER).filter(|_| !name.is_empty());
-        let (value, source) =
-            of_one.or_else(|| set_for("", SOURCE_ALL_BROKERS)).unwrap_or_else(|| default.clone());
+        let mut set = [(of_one, SOURCE_ONE_BROKER), (of_all, SOURCE_ALL_BROKERS)].into_iter();
+        let set = set.find_map(|(set, source)| Some((set?.get(&*shown)?.clone(), source)));
+        let (value, source) = set.filter(|_| is_live).unwrap_or_else(|| default.clone());
         DescribedConfig {
-            name: config.name.into(),
+            name: shown,
             value,
             source,
             inherited: is_live.then_some(default),
-            name_of_brokers: Some(config.name),
+            // All brokers together show no default among the synonyms.
+            name_of_brokers: Some(config.name).filter(|_| !name.is_empty()),
             value_type: config.value_type,
             documentation: config.doc,
         }
+    };
+    let set_names: BTreeSet<&String> =
+        of_one.into_iter().chain(of_all).flat_map(BTreeMap::keys).collect();
+    let of_listeners = set_names.into_iter().filter_map(|shown| {
+        let config = find(accepted::of_listener(shown)?)?;
+        Some(described(shown.clone().into(), config))
     });
+    let all = BROKER_CONFIGS.iter().map(|config| described(config.name.into(), config));
     // All brokers together have only what was set for them.
-    Ok(all.filter(|config| !name.is_empty() || config.source == SOURCE_ALL_BROKERS).collect())
+    let is_shown =
+        |config: &DescribedConfig| !name.is_empty() || config.source == SOURCE_ALL_BROKERS;
+    Ok(all.chain(of_listeners).filter(is_shown).collect())
+}
+
+/// The value for all brokers that the own one of a broker hides, with its source.
+pub fn hidden_value(set: &EntityConfigs, config: &DescribedConfig) -> Option<(String, i8)> {
+    let value = set.get(&entity(""))?.get(&*config.name)?;
+    (config.source == SOURCE_ONE_BROKER).then(|| (value.clone(), SOURCE_ALL_BROKERS))
+}
+
+fn find(name: &str) -> Option<&'static BrokerConfig> {
+    BROKER_CONFIGS.iter().find(|config| config.name == name)
 }
 
 /// Changes configs of one broker, or of all with an empty name.
@@ -171,7 +194,8 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         Ok(number) if (min..=max).contains(&number) => Ok(()),
         _ => refuse(format!("{name} must be a number from {min} to {max}, not {value}")),
     };
-    let known = BROKER_CONFIGS.iter().find(|config| config.name == name);
+    let base = accepted::of_listener(name).unwrap_or(name);
+    let known = find(base).filter(|_| base == name || accepted::is_for_listeners(base));
     if !broker.is_empty() && known.is_some_and(BrokerConfig::is_cluster_wide) {
         return refuse(format!(
             "{name} has one value for all brokers, and cannot be set for broker {broker} alone. To \
@@ -179,56 +203,54 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
              {name}=..."
         ));
     }
-    let value_type = match known.map(|config| (config.origin, config.value_type)) {
-        Some((ConfigOrigin::Accepted(_), value_type)) => value_type,
-        Some((ConfigOrigin::Live(_), LONG)) => {
-            let (min, max) = match name {
-                MergeConfigs::LARGE_FROM => (0, i64::MAX),
-                _ if capacity::is_capacity(name) => (0, i64::MAX),
-                MergeConfigs::PURGE_DEADLINE => (MergeConfigs::PURGE_DEADLINE_MS_MIN, i64::MAX),
-                _ => (0, InlineConfigs::RATE_MAX.cast_signed()),
-            };
-            return check_range(min, max);
+    let invalid = |message: String| Err(ServiceError::new(Kind::InvalidRequest, message));
+    match known.map(|config| (config.origin, config.value_type)) {
+        Some((ConfigOrigin::Accepted(_), _))
+            if broker.is_empty() && accepted::needs_broker_id(base) =>
+        {
+            invalid(format!("{name} cannot be set for all brokers: name the id of one"))
         }
+        Some((ConfigOrigin::Accepted(_), value_type)) if accepted::has_type(value, value_type) => {
+            Ok(())
+        }
+        Some((ConfigOrigin::Accepted(_), _)) => {
+            refuse(format!("Invalid value {value} for configuration {name}"))
+        }
+        Some((ConfigOrigin::Live(_), LONG)) => match name {
+            MergeConfigs::LARGE_FROM => check_range(0, i64::MAX),
+            _ if capacity::is_capacity(name) => check_range(0, i64::MAX),
+            MergeConfigs::PURGE_DEADLINE => {
+                check_range(MergeConfigs::PURGE_DEADLINE_MS_MIN, i64::MAX)
+            }
+            _ => check_range(0, InlineConfigs::RATE_MAX.cast_signed()),
+        },
         Some((ConfigOrigin::Live(_), INT)) => {
             let of_share_groups =
                 ShareNumber::ALL.iter().find(|config| config.of_brokers.contains(&name));
             let (min, max) = of_share_groups.map_or((1, i32::MAX), |config| config.bounds);
-            return check_range(min.into(), max.into());
+            check_range(min.into(), max.into())
         }
-        Some((ConfigOrigin::Live(_), _)) => {
-            return match value {
-                "true" | "false" => Ok(()),
-                _ => refuse(format!("{name} must be true or false, not {value}")),
-            };
+        Some((ConfigOrigin::Live(_), _)) => match value {
+            "true" | "false" => Ok(()),
+            _ => refuse(format!("{name} must be true or false, not {value}")),
+        },
+        Some((ConfigOrigin::TopicDefault(config), _)) => config.check(value).or_else(refuse),
+        // The value may be a secret, so no message has it.
+        _ => invalid(format!("{name} cannot be changed dynamically: {}", remedy(base))),
+    }
+}
+
+/// The way to change a config that no request changes.
+fn remedy(name: &str) -> String {
+    match find(name).map(|config| config.origin) {
+        Some(ConfigOrigin::Setting(setting, _) | ConfigOrigin::Protection(setting, _)) => {
+            format!("change the node setting `{setting}` and restart")
         }
-        Some((ConfigOrigin::TopicDefault(config), _)) => {
-            return config.check(value).or_else(refuse);
+        _ if name.starts_with("ssl.") => "the node settings `tls.*` configure TLS".to_owned(),
+        _ if name.contains("sasl.") || name.starts_with("principal.") => {
+            "the node settings `security.*` and `oauth.*` configure logins".to_owned()
         }
-        Some((ConfigOrigin::Setting(setting, _) | ConfigOrigin::Protection(setting, _), _)) => {
-            let message = format!(
-                "{name} cannot be changed dynamically: change the node setting `{setting}` and \
-                 restart"
-            );
-            return Err(ServiceError::new(Kind::InvalidRequest, message));
-        }
-        Some((ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_), _)) | None => {
-            let message = format!(
-                "{name} cannot be changed dynamically: see the node settings in `ottla config \
-                 reference`"
-            );
-            return Err(ServiceError::new(Kind::InvalidRequest, message));
-        }
-    };
-    let is_valid = match value_type {
-        INT => value.trim().parse::<i32>().is_ok(),
-        LONG => value.trim().parse::<i64>().is_ok(),
-        _ => value.trim().parse::<f64>().is_ok(),
-    };
-    if is_valid {
-        Ok(())
-    } else {
-        refuse(format!("Invalid value {value} for configuration {name}"))
+        _ => "see the node settings in `ottla config reference`".to_owned(),
     }
 }
 
@@ -244,6 +266,43 @@ mod tests {
         assert!(refused.message().contains(command), "{}", refused.message());
         assert_eq!(check("log.retention.ms", "5", ""), Ok(()));
         assert_eq!(check("log.flush.interval.ms", "5", "1"), Ok(()), "it has no effect");
+    }
+
+    #[test]
+    fn a_config_without_an_effect_is_accepted_with_its_type_where_kafka_accepts_it() {
+        for (name, value, broker, refusal) in [
+            ("sasl.kerberos.min.time.before.relogin", "58000", "1", None),
+            ("sasl.kerberos.min.time.before.relogin", "58000", "", Some(Kind::InvalidRequest)),
+            ("sasl.login.refresh.buffer.seconds", "40000", "1", Some(Kind::InvalidConfig)),
+            ("group.share.assignor.offload.enable", "yes", "", Some(Kind::InvalidConfig)),
+            ("metric.reporters", "", "", None),
+            ("listener.name.outer.sasl.kerberos.service.name", "kafka", "1", None),
+            ("listener.name.outer.num.network.threads", "4", "", None),
+            ("listener.name.outer.log.retention.ms", "4", "", Some(Kind::InvalidRequest)),
+        ] {
+            assert_eq!(check(name, value, broker).err().map(|error| error.kind), refusal, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_protection_or_a_secret_is_refused_with_its_settings_and_without_its_value() {
+        for (name, setting) in [
+            ("ssl.cipher.suites", "`tls.*`"),
+            ("listener.name.outer.ssl.keystore.password", "`tls.*`"),
+            ("listener.name.outer.ssl.client.auth", "`tls.client_auth`"),
+            ("listener.name.outer.sasl.enabled.mechanisms", "`security.sasl_mechanisms`"),
+            ("listener.name.outer.plain.sasl.jaas.config", "`security.*`"),
+            ("listener.name.outer.max.connections", "`kafka.connections_max`"),
+            ("principal.builder.class", "`security.*`"),
+            ("my.plugin.password", "`ottla config reference`"),
+        ] {
+            let refused = check(name, "hunter2", "1").unwrap_err();
+            assert_eq!(refused.kind, Kind::InvalidRequest, "{name}");
+            let message = refused.message();
+            assert!(message.contains(setting) && !message.contains("hunter2"), "{message}");
+        }
+        let mut changeable = BROKER_CONFIGS.iter().filter(|config| config.is_live());
+        assert!(changeable.all(|config| config.value_type != crate::configs::values::PASSWORD));
     }
 
     #[test]

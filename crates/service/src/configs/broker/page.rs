@@ -17,7 +17,10 @@ pub fn reference_page() -> String {
          [setting](config.md), which changes with a restart, or live: requests change it for all \
          brokers at once.\n* *accepted*: requests can change it and tools read it back, but it has \
          no effect.\n* *fixed*: it is shown because tools read it; requests to change it are \
-         refused.\n\nAll other configs are refused with INVALID_REQUEST, and are not shown.\n\n| \
+         refused.\n\nOne broker can have its own value of an accepted config. As in Kafka, `sasl.*` \
+         and `cordoned.log.dirs` need the id of a broker, and `sasl.*` and `num.network.threads` can \
+         have the prefix of a listener. All other configs are refused with INVALID_REQUEST, and are \
+         not shown.\n\n| \
          Config | Default | Effect | Live | Meaning |\n| --- | --- | --- | --- | --- |\n",
     );
     // The place of the records and the told port follow from other settings.

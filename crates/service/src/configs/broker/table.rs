@@ -4,15 +4,16 @@ use std::sync::LazyLock;
 
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_control_api::{ClusterTopic, InlineConfigs, MergeConfigs, TransactionConfigs};
+use ottla_format::feature_level::STREAMS_GROUPS_FROM;
 use ottla_model::admin_port::ADMIN_LISTEN_CONFIG;
 
+use super::accepted::ACCEPTED_CONFIGS;
 use super::capacity::CAPACITY_CONFIGS;
-use super::config::{
-    BrokerConfig, accepted, fixed, live, of_level, of_share_groups, of_topics, setting,
-};
+use super::config::{BrokerConfig, fixed, live, of_level, of_share_groups, of_topics, setting};
 use super::security::SECURITY_CONFIGS;
+use super::streams::STREAMS_CONFIGS;
 use crate::cluster_settings::{CONSUMER_GROUPS_FROM, metadata_version_name};
-use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, SHORT, STRING};
+use crate::configs::values::{BOOLEAN, INT, LIST, LONG, SHORT, STRING};
 use crate::options::{BrokerOptions, ListenerOptions};
 
 /// All configs, by name.
@@ -22,7 +23,9 @@ pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {
         defaults.filter_map(|&(name, _)| Some(of_topics(name, TopicDefaults::config(name)?)));
     let mut all: Vec<BrokerConfig> = OTHER_CONFIGS
         .iter()
+        .chain(ACCEPTED_CONFIGS)
         .chain(SECURITY_CONFIGS)
+        .chain(STREAMS_CONFIGS)
         .chain(CAPACITY_CONFIGS)
         .copied()
         .chain(defaults)
@@ -32,7 +35,7 @@ pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {
     all
 });
 
-/// The configs that are neither about security nor defaults of topic configs, by name.
+/// The configs without a table of their own, by name.
 const OTHER_CONFIGS: &[BrokerConfig] = &[
     setting(
         "advertised.listeners",
@@ -48,7 +51,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| options.auto_create_topics.to_string(),
         "Whether a Metadata request creates a missing topic.",
     ),
-    accepted("background.threads", INT, "10", "Applies to Kafka's background threads."),
     setting(
         "broker.id",
         INT,
@@ -78,18 +80,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "The replication factor reported for topics created without one.",
     ),
     fixed("delete.topic.enable", BOOLEAN, "true", "Topics can be deleted."),
-    accepted(
-        "follower.replication.throttled.rate",
-        LONG,
-        "9223372036854775807",
-        "Ottla has no replica traffic.",
-    ),
-    fixed(
-        "group.consumer.assignment.interval.ms",
-        INT,
-        "1000",
-        "Shown for tools: assignments are recomputed immediately after each change.",
-    ),
     fixed(
         "group.consumer.assignors",
         LIST,
@@ -168,7 +158,11 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
     of_level(
         "group.coordinator.rebalance.protocols",
         LIST,
-        |level| if level < CONSUMER_GROUPS_FROM { "classic" } else { "classic,consumer" },
+        |level| match level {
+            _ if level < CONSUMER_GROUPS_FROM => "classic",
+            _ if level < STREAMS_GROUPS_FROM => "classic,consumer",
+            _ => "classic,consumer,streams",
+        },
         "The supported group protocols.",
     ),
     setting(
@@ -205,12 +199,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         metadata_version_name,
         "Old tools derive the cluster's version from it. The feature level determines it.",
     ),
-    accepted(
-        "leader.replication.throttled.rate",
-        LONG,
-        "9223372036854775807",
-        "Ottla has no replica traffic.",
-    ),
     setting(
         "listeners",
         LIST,
@@ -218,23 +206,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| endpoints(options, |one| one.listen.to_string()),
         "The addresses that the broker listens on.",
     ),
-    accepted("log.cleaner.backoff.ms", LONG, "15000", "Applies to Kafka's log cleaner."),
-    accepted(
-        "log.cleaner.dedupe.buffer.size",
-        LONG,
-        "134217728",
-        "Applies to Kafka's log cleaner.",
-    ),
     fixed("log.cleaner.enable", BOOLEAN, "true", "Compactors run key compaction."),
-    accepted("log.cleaner.io.buffer.load.factor", DOUBLE, "0.9", "Applies to Kafka's log cleaner."),
-    accepted("log.cleaner.io.buffer.size", INT, "524288", "Applies to Kafka's log cleaner."),
-    accepted(
-        "log.cleaner.io.max.bytes.per.second",
-        DOUBLE,
-        "1.7976931348623157E308",
-        "Applies to Kafka's log cleaner.",
-    ),
-    accepted("log.cleaner.threads", INT, "1", "Applies to Kafka's log cleaner."),
     setting(
         "log.dirs",
         STRING,
@@ -288,13 +260,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| options.node_id.to_string(),
         "The id of this node.",
     ),
-    accepted("num.io.threads", INT, "8", "The number of cores determines the number of threads."),
-    accepted(
-        "num.network.threads",
-        INT,
-        "3",
-        "The number of cores determines the number of threads.",
-    ),
     setting(
         "num.partitions",
         INT,
@@ -302,8 +267,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| options.num_partitions.to_string(),
         "The default number of partitions for a new topic.",
     ),
-    accepted("num.recovery.threads.per.data.dir", INT, "2", "A broker has no logs to recover."),
-    accepted("num.replica.fetchers", INT, "1", "Ottla has no replica traffic."),
     fixed(
         "offset.metadata.max.bytes",
         INT,
@@ -399,12 +362,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
     ),
     fixed("quota.window.num", INT, "11", "Applies to Kafka's measurement of quotas."),
     fixed("quota.window.size.seconds", INT, "1", "Applies to Kafka's measurement of quotas."),
-    accepted(
-        "replica.alter.log.dirs.io.max.bytes.per.second",
-        LONG,
-        "9223372036854775807",
-        "Ottla has no log directories to move data between.",
-    ),
     fixed("telemetry.max.bytes", INT, "1048576", "The maximum size of a client's metrics push."),
     live(
         TransactionConfigs::TIMEOUT_MAX,
@@ -443,7 +400,9 @@ mod tests {
         assert_eq!(
             BROKER_CONFIGS.len(),
             OTHER_CONFIGS.len()
+                + ACCEPTED_CONFIGS.len()
                 + SECURITY_CONFIGS.len()
+                + STREAMS_CONFIGS.len()
                 + CAPACITY_CONFIGS.len()
                 + TopicDefaults::NAMES.len()
                 + of_share_groups().count()
@@ -488,5 +447,6 @@ mod tests {
         };
         assert_eq!(shown(4), ["3.9-IV0", "classic"]);
         assert_eq!(shown(5), ["4.1-IV1", "classic,consumer"]);
+        assert_eq!(shown(15)[1], "classic,consumer,streams");
     }
 }
