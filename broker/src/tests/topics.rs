@@ -3,7 +3,16 @@
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest,
+    ListOffsetsRequest, OffsetCommitRequest,
+};
+
+use ottla_test_kit::TestNetwork;
 
 use super::*;
 use crate::testing::{World, batch};
@@ -191,4 +200,62 @@ async fn the_offsets_topic_is_read_and_not_changed() {
     assert_eq!(client.call(5, &deletion).await.responses[0].error_code, INVALID_TOPIC);
     let written = produced(&mut client, NAME, batch(&["value"])).await;
     assert_eq!(written.error_code, INVALID_TOPIC);
+}
+
+/// The earliest (−2) or latest (−1) offsets of all partitions of the offsets topic.
+async fn marks(client: &mut Client, timestamp: i64) -> Vec<i64> {
+    let partition = ListOffsetsPartition::default().with_timestamp(timestamp);
+    let partitions = (0..50).map(|index| partition.clone().with_partition_index(index));
+    let topic = ListOffsetsTopic::default()
+        .with_name(name("__consumer_offsets"))
+        .with_partitions(partitions.collect());
+    let request = ListOffsetsRequest::default().with_topics(vec![topic]);
+    let partitions = client.call(7, &request).await.topics.remove(0).partitions;
+    assert!(partitions.iter().all(|partition| partition.error_code == 0));
+    partitions.iter().map(|partition| partition.offset).collect()
+}
+
+async fn commit(client: &mut Client, group: &str) {
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let group = StrBytes::from_string(group.to_owned());
+    let request =
+        OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
+    assert_eq!(client.call(8, &request).await.topics[0].partitions[0].error_code, 0);
+    ottla_env::delay(std::time::Duration::from_secs(2)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_offsets_topic_begins_at_its_oldest_record_and_serves_earlier_positions() {
+    let _network = TestNetwork::default().enter();
+    let world = World::start().await;
+    let mut client = world.client().await;
+    create(&mut client, "t").await;
+    // These groups have the partitions 0 to 9.
+    for group in ["d", "e", "f", "g", "h", "i", "j", "k", "l", "m"] {
+        commit(&mut client, group).await;
+    }
+    // A commit shows once the time of the log has passed it.
+    create(&mut client, "later").await;
+    let starts = marks(&mut client, -2).await;
+    let ends = marks(&mut client, -1).await;
+    let counts: Vec<i64> = ends.iter().zip(&starts).map(|(end, start)| end - start).collect();
+    assert_eq!(counts, [[1; 10], [0; 10], [0; 10], [0; 10], [0; 10]].concat());
+
+    commit(&mut client, "d").await;
+    create(&mut client, "last").await;
+    assert!(marks(&mut client, -2).await[0] > ends[0], "the first commit is superseded");
+    for stored in [0, ends[0]] {
+        let read = fetched(&mut client, "__consumer_offsets", stored).await;
+        assert_eq!(read.error_code, 0);
+        assert!(!read.records.unwrap().is_empty(), "from {stored}");
+    }
+
+    let sarama = ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("sarama"))
+        .with_client_software_version(StrBytes::from_static_str("1.62.0"));
+    let mut client = world.client().await;
+    client.call(3, &sarama).await;
+    assert_eq!(marks(&mut client, -2).await, [0; 50], "it would discard its position");
 }

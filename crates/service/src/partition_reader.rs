@@ -55,6 +55,15 @@ impl PartitionReader {
         }
     }
 
+    /// The offset at which a reader of all records begins: the log start, or the oldest record of the offsets topic.
+    pub async fn oldest_offset(&self, partition: PartitionId) -> Result<Offset, ReadError> {
+        if partition.topic == OFFSETS_TOPIC_ID {
+            self.offsets.oldest_offset(partition.index).await
+        } else {
+            Ok(self.stored.bounds(partition).await?.log_start)
+        }
+    }
+
     /// The offset and the timestamp of the record in question. See [`Reader::offset_at`].
     pub async fn offset_at(
         &self,

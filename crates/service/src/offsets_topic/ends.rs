@@ -1,15 +1,18 @@
-//! The current ends of the offsets topic, for look-ups.
+//! The current ends of the offsets topic, and its oldest records, for look-ups.
 //!
 //! A look-up uses a query that began after it did. So it includes every commit that was acknowledged before, and no
 //! broker shows a lower end than another one has (I-FWD). One query runs at a time, for all look-ups that wait.
 //!
-//! Below feature level 9 a query scans all committed offsets. A pause follows each in proportion to its duration, so
-//! look-ups cannot keep a core of the leader busy.
+//! A query scans the committed offsets of each partition whose oldest record is wanted, and all of them below feature
+//! level 9. A pause follows each in proportion to its duration, so look-ups cannot keep a core of the leader busy.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::{CallError, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead};
+use ottla_control_api::{
+    CallError, OFFSETS_TOPIC_PARTITIONS, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead,
+};
 use ottla_env::delay;
 use ottla_model::{Offset, PartitionIndex};
 use parking_lot::Mutex;
@@ -29,6 +32,8 @@ pub(super) struct OffsetsTopicEnds {
 struct EndQueries {
     /// The number of queries that have begun.
     begun: u64,
+    /// The partitions whose oldest records the next query reads.
+    wanted: BTreeSet<PartitionIndex>,
     last: Option<FoundEnds>,
 }
 
@@ -38,7 +43,33 @@ struct FoundEnds {
     began: Instant,
     /// No later query begins before this.
     next: Instant,
-    page: Result<Arc<OffsetsTopicPage>, CallError>,
+    edges: Result<Arc<OffsetsTopicEdges>, CallError>,
+}
+
+/// The result of a query.
+pub(super) struct OffsetsTopicEdges {
+    /// The topic without records.
+    pub page: OffsetsTopicPage,
+    /// The offset of the oldest record in some partitions; the end of one without any.
+    starts: BTreeMap<PartitionIndex, Offset>,
+}
+
+impl OffsetsTopicEdges {
+    /// The control plane fills a page in the order of the partitions, and may have no room left for a later one.
+    fn new(wanted: BTreeSet<PartitionIndex>, mut page: OffsetsTopicPage) -> Self {
+        let mut records = std::mem::take(&mut page.records).into_iter();
+        let mut starts = BTreeMap::new();
+        let mut may_be_full = false;
+        for partition in wanted {
+            let end = end_of(&page.ends, partition);
+            let oldest = records.next().and_then(|records| Some(records.first()?.offset));
+            may_be_full |= oldest.is_some();
+            if oldest.is_some() || !may_be_full || end == Offset(0) {
+                starts.insert(partition, oldest.unwrap_or(end));
+            }
+        }
+        Self { page, starts }
+    }
 }
 
 impl OffsetsTopicEnds {
@@ -46,38 +77,53 @@ impl OffsetsTopicEnds {
         Self { control, turn: Semaphore::new(1), state: Mutex::default() }
     }
 
-    /// The topic now, without records.
-    pub async fn current(&self) -> Result<Arc<OffsetsTopicPage>, CallError> {
+    /// The offset of the oldest record of a partition, or its end. Records only leave or are appended, so it never
+    /// goes back.
+    pub async fn start(&self, partition: PartitionIndex) -> Result<Offset, CallError> {
+        // Each query serves at least the first of its partitions.
+        for _ in 0..OFFSETS_TOPIC_PARTITIONS {
+            self.state.lock().wanted.insert(partition);
+            if let Some(start) = self.current().await?.starts.get(&partition) {
+                return Ok(*start);
+            }
+        }
+        Err(CallError::Unavailable("the oldest offset is not loaded yet".to_owned()))
+    }
+
+    /// The topic now.
+    pub async fn current(&self) -> Result<Arc<OffsetsTopicEdges>, CallError> {
         let earlier = self.state.lock().begun;
         // Not an error: nobody closes it.
         let _turn = self.turn.acquire().await;
         let pause = match &self.state.lock().last {
-            Some(last) if last.number > earlier => return last.page.clone(),
+            Some(last) if last.number > earlier => return last.edges.clone(),
             Some(last) => last.next.saturating_duration_since(Instant::now()),
             None => Duration::ZERO,
         };
         if !pause.is_zero() {
             delay(pause).await;
         }
-        let number = {
+        let (number, wanted) = {
             let mut state = self.state.lock();
             state.begun += 1;
-            state.begun
+            (state.begun, std::mem::take(&mut state.wanted))
         };
         let began = Instant::now();
-        let page = query(&*self.control, Vec::new()).await.map(Arc::new);
+        let reads = wanted.iter().map(|&partition| OffsetsTopicRead { partition, from: Offset(0) });
+        let page = query(&*self.control, reads.collect()).await;
+        let edges = page.map(|page| Arc::new(OffsetsTopicEdges::new(wanted, page)));
         let pause = (OFFSETS_TOPIC_PAUSE_FACTOR * began.elapsed()).min(OFFSETS_TOPIC_INTERVAL / 10);
         let next = Instant::now() + pause;
-        self.state.lock().last = Some(FoundEnds { number, began, next, page: page.clone() });
-        page
+        self.state.lock().last = Some(FoundEnds { number, began, next, edges: edges.clone() });
+        edges
     }
 
     /// The end that a look-up has shown, if its query began at `since` or later; 0 otherwise.
     pub fn shown_since(&self, partition: PartitionIndex, since: Instant) -> Offset {
         let state = self.state.lock();
         let last = state.last.as_ref().filter(|last| last.began >= since);
-        let page = last.and_then(|last| last.page.as_ref().ok());
-        page.map_or(Offset(0), |page| end_of(&page.ends, partition))
+        let edges = last.and_then(|last| last.edges.as_ref().ok());
+        edges.map_or(Offset(0), |edges| end_of(&edges.page.ends, partition))
     }
 }
 

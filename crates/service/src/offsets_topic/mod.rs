@@ -12,7 +12,7 @@
 //! | --- | --- |
 //! | `reader` | fetches and look-ups of this topic; [`partition_reader`](crate::partition_reader) is for all topics |
 //! | `polls` | the queries for records: one a second, for all readers |
-//! | `ends` | the queries for the current ends: one at a time |
+//! | `ends` | the queries for the current ends and oldest records: one at a time |
 //! | `scope` | the records of one scope of names |
 //! | `batches` | offsets, groups and tombstones as record batches |
 

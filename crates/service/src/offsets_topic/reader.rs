@@ -32,9 +32,14 @@ impl OffsetsTopicReader {
         Self { polls: OffsetsTopicPolls::new(control), ends }
     }
 
-    /// The current offsets of a partition.
+    /// The current offsets of a partition. Its log start is 0: a fetch from any offset up to the end is served.
     pub async fn bounds(&self, partition: PartitionIndex) -> Result<PartitionBounds, ReadError> {
-        Ok(bounds_up_to(end_of(&self.ends.current().await?.ends, partition)))
+        Ok(bounds_up_to(end_of(&self.ends.current().await?.page.ends, partition)))
+    }
+
+    /// The offset of the oldest record of a partition, or its end.
+    pub async fn oldest_offset(&self, partition: PartitionIndex) -> Result<Offset, ReadError> {
+        Ok(self.ends.start(partition).await?)
     }
 
     /// The offset and the timestamp of the record in question. A search by time waits for a poll.
@@ -43,7 +48,8 @@ impl OffsetsTopicReader {
         partition: PartitionIndex,
         query: TimestampQuery,
     ) -> Result<Option<(Offset, TimestampMs)>, ReadError> {
-        let page = self.ends.current().await?;
+        let edges = self.ends.current().await?;
+        let page = &edges.page;
         let end = end_of(&page.ends, partition);
         let from = match query {
             TimestampQuery::Max => Offset(end.0.saturating_sub(1).max(0)),

@@ -174,6 +174,7 @@ fn tombstones_and_groups_are_encoded_as_kafka_encodes_them() {
         protocol: Some("r".into()),
         leader: Some("m".into()),
         members: vec![member],
+        application: bytes::Bytes::new(),
     };
     let of_group = b"\0\x02\0\x07readers".as_slice();
     let value = b"\0\x03\0\x01t\0\0\0\x05\0\x01r\0\x01m\0\0\0\0\0\0\0\x07\0\0\0\x01\
@@ -228,4 +229,34 @@ async fn look_ups_leave_a_scanning_control_plane_most_of_its_time() {
         reader.bounds(PartitionIndex(index)).await.unwrap();
     }
     assert!(begin.elapsed() >= 49 * 5 * scan, "{:?}", begin.elapsed());
+}
+
+/// A control plane in which partition `n` has one record, of the millisecond `n`, and a page has room for one record.
+struct CrowdedTopic;
+
+#[async_trait]
+impl OffsetsTopicQueries for CrowdedTopic {
+    async fn read_offsets_topic(
+        &self,
+        reads: Vec<OffsetsTopicRead>,
+    ) -> Result<OffsetsTopicPage, CallError> {
+        tokio::task::yield_now().await;
+        let mut records = vec![Vec::new(); reads.len()];
+        if let Some(first) = reads.first() {
+            records[0].push(record(first.partition.0.into()));
+        }
+        let ends = (0..50).map(|ms| record(ms).offset.plus(1)).collect();
+        Ok(OffsetsTopicPage { ends, records, ..OffsetsTopicPage::default() })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_partition_starts_at_its_oldest_record_also_when_pages_are_full() {
+    let reader = OffsetsTopicReader::new(Arc::new(CrowdedTopic));
+    let starts = join_all((0..16).map(|index| reader.oldest_offset(PartitionIndex(index)))).await;
+    for (ms, start) in (0..).zip(starts) {
+        assert_eq!(start.unwrap(), record(ms).offset);
+    }
+    let empty = OffsetsTopicReader::new(Arc::new(FakeTopic::default()));
+    assert_eq!(empty.oldest_offset(PartitionIndex(0)).await.unwrap(), Offset(0));
 }

@@ -206,6 +206,11 @@ pub fn needs_fallback(software: &Software) -> bool {
     Library::of(software) == Library::Java || may_be_librdkafka(software)
 }
 
+/// Whether a consumer discards a stored position below the earliest offset without trying to fetch from it.
+pub fn distrusts_early_positions(software: &Software) -> bool {
+    Library::of(software) == Library::Sarama
+}
+
 /// Whether the sender of a Produce may be KafkaJS, whose connection must not close during a request.
 pub fn may_be_kafkajs(software: &Software, version: i16, acks: i16) -> bool {
     acks != 0 && Library::of(software) == Library::Anonymous && OF_KAFKAJS.contains(&version)

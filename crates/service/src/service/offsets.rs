@@ -10,7 +10,7 @@ use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery, retry};
 use ottla_format::command::{PartitionTrim, TrimRefusal};
-use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
+use ottla_model::{FeatureLevel, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
 use ottla_storage::read::IsolationLevel;
 use tokio::time::{Instant, timeout_at};
 
@@ -21,8 +21,12 @@ use super::{Access, Caller, PartitionsOf, Service};
 use crate::caller::Software;
 use crate::context::Context;
 use crate::limits;
-use crate::routing::libraries::may_be_librdkafka;
+use crate::routing::libraries::{distrusts_early_positions, may_be_librdkafka};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
+
+/// From this level on, the offsets topic begins at its oldest record. Earlier brokers answer 0, and the earliest offset
+/// must not go back when a client changes its broker (I-FWD).
+const OLDEST_COMMIT_FROM: FeatureLevel = FeatureLevel(15);
 
 /// A place in a partition.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +55,7 @@ impl Service {
         isolation: IsolationLevel,
         timeout: Duration,
     ) -> Vec<Vec<Result<Option<FoundOffset>, Kind>>> {
-        let (context, client) = (&*self.context, caller.key());
+        let context = &*self.context;
         let repeated =
             RepeatedPartitions::of(requested.iter().map(|named| (named.topic, named.indexes())));
         let topics = self.resolver(caller).find_topics(AclOperation::Describe, &requested).await;
@@ -66,7 +70,7 @@ impl Service {
                 };
                 async move {
                     let partition = partition_of(&*topic?, index)?;
-                    let found = find(context, client, partition, target, isolation);
+                    let found = find(context, caller, partition, target, isolation);
                     timeout_at(deadline, found).await.unwrap_or(Err(Kind::TimedOut))
                 }
             };
@@ -171,17 +175,24 @@ async fn bounds(context: &Context, partition: PartitionId) -> Result<PartitionBo
 
 async fn find(
     context: &Context,
-    client: ClientKey,
+    caller: &Caller,
     partition: PartitionId,
     target: Option<OffsetTarget>,
     isolation: IsolationLevel,
 ) -> Result<Option<FoundOffset>, Kind> {
     Ok(match target.ok_or(Kind::Unsupported)? {
+        OffsetTarget::Earliest
+            if context.cluster.feature_level() >= OLDEST_COMMIT_FROM
+                && !distrusts_early_positions(&caller.software) =>
+        {
+            let oldest = context.reader.oldest_offset(partition).await;
+            Some((oldest.map_err(|error| Kind::of_read(&error, NamedBy::Name))?, None))
+        }
         OffsetTarget::Earliest => Some((bounds(context, partition).await?.log_start, None)),
         OffsetTarget::Latest => Some((isolation.end(&bounds(context, partition).await?), None)),
         OffsetTarget::LatestTiered => None,
         OffsetTarget::Timestamp(query) => {
-            let found = context.reader.offset_at(client, partition, query, isolation).await;
+            let found = context.reader.offset_at(caller.key(), partition, query, isolation).await;
             let found = found.map_err(|error| Kind::of_read(&error, NamedBy::Name))?;
             found.map(|(offset, timestamp)| (offset, Some(timestamp)))
         }
