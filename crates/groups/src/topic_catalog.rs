@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_authorizer::{Authorizer, Requester};
-use ottla_control_api::initial_offsets_topic;
 use ottla_control_api::names::{ClientTopic, NameScope};
 use ottla_control_api::security::{AliasEntry, SecuritySnapshot, SecurityStore};
 use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{OFFSETS_TOPIC_ID, initial_offsets_topic};
 use ottla_model::{
     AclOperation, PartitionId, PartitionIndex, Principal, ResourceType, TopicId, TopicName,
 };
@@ -23,7 +23,7 @@ pub trait TopicCatalog: Send + Sync {
     fn revision(&self) -> u64;
     /// An existing topic.
     fn topic(&self, name: &TopicName) -> Option<Arc<TopicInfo>>;
-    /// All existing topics, without internal ones: those that a pattern can match.
+    /// All existing topics but the offsets topic.
     fn topics(&self) -> Vec<Arc<TopicInfo>>;
 
     /// One of those by its id.
@@ -88,13 +88,17 @@ impl GroupTopics {
         }
     }
 
-    /// The topics and aliases that a pattern can match. A group assigns a topic by its id, so only once.
+    /// The topics and aliases that a pattern can match, internal ones included. A group assigns a topic by its id, so
+    /// only once.
     pub fn all(&self) -> Vec<ClientTopic> {
         let tables = self.catalog.aliases();
         let namespace = self.scope.namespace();
         let aliases = tables.iter().flat_map(|tables| tables.aliases_in(&namespace));
         let topics = self.catalog.topics().into_iter().filter_map(|topic| self.scope.topic(topic));
-        topics.chain(aliases.filter_map(|alias| self.behind(alias))).collect()
+        // An ordinary topic with its name hides the offsets topic.
+        let offsets = self.topic(initial_offsets_topic().name.as_str());
+        let offsets = offsets.filter(|topic| topic.id == OFFSETS_TOPIC_ID);
+        topics.chain(offsets).chain(aliases.filter_map(|alias| self.behind(alias))).collect()
     }
 
     /// All names of a topic that has an alias in this scope, its own one first. None for any other topic.

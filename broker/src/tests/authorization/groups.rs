@@ -3,10 +3,12 @@
 use kafka_protocol::messages::*;
 use ottla_format::command::CommittedOffset;
 use ottla_model::AclOperation::{Describe, Read};
-use ottla_model::Offset;
+use ottla_model::{NamespaceName, Offset};
 use ottla_service::{CommitAuthor, PartitionsOf};
 
-use super::{GuardedWorld, TOPIC_DENIED, add, bits, on_cluster, on_group, on_topic, text};
+use super::{
+    GuardedWorld, OFFSETS_TOPIC, TOPIC_DENIED, add, bits, on_cluster, on_group, on_topic, text,
+};
 
 /// Commits an offset in the first partition of a topic.
 pub(super) async fn commit_as_admin(guarded: &GuardedWorld, group: &str, topic: &str) {
@@ -80,4 +82,24 @@ async fn a_consumer_group_shows_neither_its_member_nor_an_operator_a_hidden_topi
     guarded.set(&[on_group("g", Describe)]);
     let described = guarded.client.call(1, &describe).await.groups.remove(0);
     assert_eq!((described.error_code, described.members.len()), (TOPIC_DENIED, 0));
+}
+
+#[tokio::test]
+async fn a_pattern_matches_the_offsets_topic_by_the_rights_in_its_namespace() {
+    for namespace in [NamespaceName::default(), NamespaceName::new("red").unwrap()] {
+        let mut guarded = GuardedWorld::within(namespace).await;
+        guarded.topic("t").await;
+        for (readable, partitions) in [("t", 1), (OFFSETS_TOPIC, 50)] {
+            guarded.set(&[on_group(readable, Read), on_topic(readable, Read)]);
+            let join = ConsumerGroupHeartbeatRequest::default()
+                .with_group_id(text(readable))
+                .with_member_id(text("m"))
+                .with_rebalance_timeout_ms(60_000)
+                .with_subscribed_topic_regex(Some(text(".*")))
+                .with_topic_partitions(Some(Vec::new()));
+            let assigned = guarded.client.call(1, &join).await.assignment.unwrap().topic_partitions;
+            let counts: Vec<_> = assigned.iter().map(|topic| topic.partitions.len()).collect();
+            assert_eq!(counts, [partitions], "{readable}");
+        }
+    }
 }
