@@ -73,7 +73,8 @@ section! {
 }
 
 section! {
-    /// Groups that use `group.protocol=consumer` (KIP-848). Use the same values on all brokers.
+    /// Groups that use `group.protocol=consumer` (KIP-848). The timeouts and intervals also apply
+    /// to `group.protocol=streams`. Use the same values on all brokers.
     pub struct ConsumerGroups in "consumer_groups" {
         /// Remove a member after this long without a heartbeat
         /// (`group.consumer.session.timeout.ms`).

@@ -1,4 +1,4 @@
-//! The configs of groups. Those of share groups are in `share`; Streams groups have none.
+//! The configs of groups. Those of share groups are in `share`, and those of Streams groups in `streams`.
 //!
 //! Kafka checks a value with the bounds of its brokers. Here the broker that gets the request has the bounds
 //! (`consumer_groups.session_timeout_min` and the like).
@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_control_api::ShareConfigs;
-use ottla_format::feature_level::SHARE_GROUPS_FROM;
+use ottla_format::feature_level::{SHARE_GROUPS_FROM, STREAMS_GROUPS_FROM};
 use ottla_groups::ConsumerGroupOptions;
 use ottla_groups::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
 
-use super::share;
 use super::topic::has_level;
 use super::values::{
     ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_GROUP,
 };
+use super::{share, streams};
 use crate::context::Context;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -86,6 +86,7 @@ pub fn describe(context: &Context, set: ShareConfigs<'_>) -> Vec<DescribedConfig
         }
     });
     let mut all: Vec<_> = configs.chain(share::describe(set)).collect();
+    all.extend(streams::describe(&context.options.groups, set.own));
     all.sort_by(|first, second| first.name.cmp(&second.name));
     all
 }
@@ -109,17 +110,26 @@ pub async fn checked(
         }
     }
     let invalid = |message: String| ServiceError::new(Kind::InvalidConfig, message);
-    for (config, value) in
-        after.iter().filter(|(config, _)| share::is_known(config) && changes.contains_key(*config))
-    {
-        if !has_level(context, SHARE_GROUPS_FROM).await? {
+    for (config, value) in after.iter().filter(|(config, _)| changes.contains_key(*config)) {
+        let level = match config {
+            _ if share::is_known(config) => SHARE_GROUPS_FROM,
+            _ if streams::is_known(config) => STREAMS_GROUPS_FROM,
+            _ => continue,
+        };
+        if !has_level(context, level).await? {
             return Err(invalid(format!(
                 "{config} needs a higher feature level: run `ottla cluster upgrade finalize`"
             )));
         }
-        share::check(ShareConfigs { own: Some(&after), ..set }, config, value).map_err(invalid)?;
+        if share::is_known(config) {
+            let configs = ShareConfigs { own: Some(&after), ..set };
+            share::check(configs, config, value).map_err(invalid)?;
+        }
     }
-    after.retain(|config, _| !share::is_known(config));
+    if changes.keys().any(|config| streams::is_known(config)) {
+        streams::check(&context.options.groups, &after).map_err(invalid)?;
+    }
+    after.retain(|config, _| !share::is_known(config) && !streams::is_known(config));
     check(&context.options.groups.consumers, &after).map_err(invalid)?;
     Ok(changes)
 }
@@ -173,7 +183,7 @@ mod tests {
             (HEARTBEAT_INTERVAL, "4999"),
             // As long as the session.
             (HEARTBEAT_INTERVAL, "45000"),
-            ("streams.session.timeout.ms", "45000"),
+            ("consumer.unknown.ms", "45000"),
         ] {
             assert!(check(&[(name, value)]).is_err(), "{name}={value}");
         }

@@ -6,5 +6,6 @@ pub mod edits;
 pub mod entity;
 pub mod group;
 pub mod share;
+mod streams;
 pub mod topic;
 pub mod values;
