@@ -12,7 +12,7 @@
 //! | create, describe and delete cuts | [`cuts`] |
 //! | list, register, delete and import schemas | [`schemas`] |
 //! | estimate the cost of a month | [`cost`] |
-//! | show versions, raise the feature level | [`upgrade`] |
+//! | show versions, plan an upgrade, raise the feature level | [`upgrade`] |
 //! | check that a topic can be written | [`topic_rights`] |
 //! | check an object store | [`store_check`] |
 //! | reach the controllers through an admin listener | [`tunnel`] |

@@ -41,3 +41,6 @@ pub const LINK_RECENT_LAG_MAX: Duration = Duration::from_secs(5);
 
 /// The instances of a pipeline in one response: the most that a node sends.
 pub const PIPELINE_PAGE_INSTANCES: usize = 1_000;
+
+/// The names that an item of the upgrade checklist shows. It counts the others.
+pub const CHECKLIST_NAMES_MAX: usize = 5;

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ottla_env::delay;
+use ottla_format::codec::DecodeError;
 use ottla_format::node_identity::NodeIdentity;
 use tokio::time::Instant;
 
@@ -71,6 +72,12 @@ impl NodeDirectory {
     /// Whether a server runs on it.
     pub fn is_running(&self) -> bool {
         self.command_lock.is_none()
+    }
+
+    /// Whether it has the files of 0.1.0.
+    pub fn is_format_1(&self) -> bool {
+        let identity = fs::read(self.path.join(IDENTITY));
+        identity.is_ok_and(|bytes| NodeIdentity::decode(&bytes) == Err(DecodeError::NotMigrated))
     }
 
     /// The directory in which these files last ran, if that is another one.

@@ -26,6 +26,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::failure::Failure;
 use ottla_config::Config;
 use ottla_control_api::security::{SecuritySnapshot, SecurityStore};
 use ottla_control_api::{
@@ -251,17 +252,7 @@ impl ClusterAccess {
     /// # Errors
     /// When the store does not answer.
     pub async fn list(&self) -> Result<Vec<ListedObject>, OperationError> {
-        let mut listed = Vec::new();
-        let folders = keys::object_folders(self.cluster);
-        progress::begin_counted("listing the bucket", StepUnit::Folders, folders.len() as u64);
-        for folder in folders {
-            let entries =
-                FolderListing::new(&*self.store, [folder.clone()]).collect::<_, Vec<_>>(Some).await;
-            listed.extend(
-                entries.map_err(|error| OperationError::Store(format!("list {folder}"), error))?,
-            );
-            progress::advance(1);
-        }
+        let listed = list_objects(&*self.store, self.cluster).await?;
         progress::begin("reading the cluster metadata");
         Ok(listed)
     }
@@ -277,6 +268,31 @@ impl ClusterAccess {
             metrics: Arc::clone(&self.metrics),
         })
     }
+}
+
+async fn list_objects(
+    store: &dyn Store,
+    cluster: ClusterId,
+) -> Result<Vec<ListedObject>, OperationError> {
+    let mut listed = Vec::new();
+    let folders = keys::object_folders(cluster);
+    progress::begin_counted("listing the bucket", StepUnit::Folders, folders.len() as u64);
+    for folder in folders {
+        let entries = FolderListing::new(store, [folder.clone()]).collect::<_, Vec<_>>(Some).await;
+        listed.extend(
+            entries.map_err(|error| OperationError::Store(format!("list {folder}"), error))?,
+        );
+        progress::advance(1);
+    }
+    Ok(listed)
+}
+
+/// The cluster in the object store of the settings, and its objects. This needs no control plane.
+pub async fn objects_in_store(config: &Config) -> Result<(ClusterId, Vec<ListedObject>), Failure> {
+    let at = open_store(config, &Random::system(), &Metrics::new())?;
+    let cluster = bucket_cluster(&*at.store).await.map_err(AccessError::from)?;
+    let cluster = cluster.ok_or(AccessError::NoCluster(at.url))?;
+    Ok((cluster, list_objects(&*at.store, cluster).await?))
 }
 
 /// The bytes of a plan's extents.

@@ -45,6 +45,11 @@ impl StoppedDirectory {
         &self.directory.path
     }
 
+    /// Whether it has the files of 0.1.0, which only a server migrates.
+    pub(crate) fn is_format_1(&self) -> bool {
+        self.directory.is_format_1()
+    }
+
     /// Starts its controller.
     pub(super) async fn start(
         self,

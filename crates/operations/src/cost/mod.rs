@@ -146,14 +146,22 @@ pub async fn estimate(
         inline.per_month *= zone_crossings(controllers, zones);
     }
     lines.extend(stored(access).await?);
-    let mut prices: BTreeMap<&str, f64> = PRICES.into();
-    prices.extend(overrides.iter().map(|Price(name, price)| (*name, *price)));
+    let prices = prices_with(overrides);
     for line in &mut lines {
         line.cost = unit_price(line.item, &prices) * line.per_month;
     }
     lines.extend(surcharges(&nodes, &prices));
     lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
     Ok(lines)
+}
+
+/// The cost of so many requests or GiB of an item. `overrides` replace default prices.
+pub(crate) fn cost_of(item: &str, amount: f64, overrides: &[Price]) -> f64 {
+    unit_price(item, &prices_with(overrides)) * amount
+}
+
+fn prices_with(overrides: &[Price]) -> BTreeMap<&'static str, f64> {
+    PRICES.into_iter().chain(overrides.iter().map(|Price(name, price)| (*name, *price))).collect()
 }
 
 /// The price of one request or GiB. A request of a cheaper class is on a standard line too, so it adds the difference.

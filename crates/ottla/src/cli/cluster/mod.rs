@@ -5,6 +5,7 @@ mod events;
 mod health;
 mod round_trip;
 mod upgrade;
+mod upgrade_plan;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -104,7 +105,7 @@ pub enum ClusterCommand {
     /// While it is on, each change of a topic, config, schema, user, ACL, link or node is a CloudEvent
     /// in the topic of that name in its namespace.
     Events(ClusterEventsArgs),
-    /// Show the nodes' versions, and raise the feature level after an upgrade.
+    /// Plan an upgrade, show the nodes' versions, and raise the feature level.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
 }

@@ -7,6 +7,7 @@ use ottla_client::failure::Failure;
 use ottla_operations::upgrade::{NodeVersion, UpgradeStatus, finalize};
 use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_unused_store};
 
+use super::upgrade_plan::{UpgradePlanArgs, show_plan};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
@@ -16,7 +17,21 @@ use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla cluster upgrade`.
 pub const EXAMPLES: &[Examples] = &[
-    ("ottla cluster upgrade", &["ottla cluster upgrade status", "ottla cluster upgrade finalize"]),
+    (
+        "ottla cluster upgrade",
+        &[
+            "ottla cluster upgrade plan",
+            "ottla cluster upgrade status",
+            "ottla cluster upgrade finalize",
+        ],
+    ),
+    (
+        "ottla cluster upgrade plan",
+        &[
+            "ottla cluster upgrade plan",
+            "ottla cluster upgrade plan --admin 10.0.0.1:9094 --price put=0.0054 --json",
+        ],
+    ),
     (
         "ottla cluster upgrade status",
         &["ottla cluster upgrade status", "ottla cluster upgrade status --admin 10.0.0.1:9094"],
@@ -30,6 +45,13 @@ pub const EXAMPLES: &[Examples] = &[
 /// The commands about an upgrade.
 #[derive(Debug, Subcommand)]
 pub enum UpgradeCommand {
+    /// Show what an upgrade to this program's release would do, without changing anything.
+    ///
+    /// Run it with the new release, against the running cluster or the data directory of a stopped
+    /// single node. It shows the steps, the changes that cannot be undone, the objects that are
+    /// rewritten with their price, and the checklist. It exits with 10 if the upgrade is
+    /// incompatible, and with 3 if that is unknown.
+    Plan(UpgradePlanArgs),
     /// Show each node's version, and the cluster's feature level.
     ///
     /// SUPPORTS is the newest feature level that a node supports. Stopped brokers are not listed.
@@ -57,6 +79,7 @@ pub enum UpgradeCommand {
 pub fn run_upgrade(command: &UpgradeCommand) -> Result<(), Failure> {
     block_on_threads(async {
         match command {
+            UpgradeCommand::Plan(args) => Box::pin(show_plan(args)).await,
             UpgradeCommand::Status(node) => {
                 let running = controllers(node, Intent::Read).await?;
                 print_status(UpgradeStatus::read(&running).await?, node.output)

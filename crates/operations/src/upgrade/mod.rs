@@ -1,8 +1,16 @@
-//! The versions of a cluster's nodes, and the raise of its feature level.
+//! The versions of a cluster's nodes, the [plan](UpgradePlan) of an upgrade, and the raise of the feature level.
 //!
 //! The state knows the levels of brokers and compactors, which register, and refuses a raise that one of them does not
 //! know. Controllers do not register, so each is asked. One that does not answer blocks the raise: it may run an older
 //! version, and could never start again.
+
+mod checklist;
+mod manual;
+mod observation;
+mod plan;
+#[cfg(test)]
+mod plan_tests;
+mod rewrites;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +22,11 @@ use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use serde::Serialize;
 
 use crate::access::RunningControllers;
+
+pub use checklist::{ChecklistFinding, ChecklistItem};
+pub use manual::LevelFact;
+pub use plan::{UpgradePlan, UpgradeVerdict};
+pub use rewrites::PlannedRewrite;
 
 /// The reason why the feature level is not raised.
 #[derive(Debug, thiserror::Error)]
