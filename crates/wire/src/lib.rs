@@ -14,7 +14,7 @@
 //! copy records. Its decoder of records is never used: a batch of a few dozen bytes can make it use
 //! seconds and gigabytes.
 //!
-//! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`response`], [`fetch_response`], [`share_fetch_response`],
+//! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`messages`], [`response`], [`fetch_response`], [`share_fetch_response`],
 //! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`cut_filter`], [`record_cursor`], [`otlp`], [`owned`], [`limits`].
 
 pub mod apis;
@@ -30,6 +30,7 @@ pub mod frame;
 pub mod key_hash;
 pub mod limits;
 mod lz4_frame;
+pub mod messages;
 pub mod otlp;
 pub mod owned;
 #[cfg(test)]

@@ -9,9 +9,9 @@ use ottla_model::{Offset, TopicId};
 use ottla_wire::apis::{APIS, Api};
 use ottla_wire::codec::MessageCodec;
 use ottla_wire::frame::FrameReader;
-use ottla_wire::otlp;
 use ottla_wire::owned::{OWNED_KEY, OWNED_VERSION, OwnedRequest};
 use ottla_wire::request::{self, RequestHead};
+use ottla_wire::{messages, otlp};
 use tokio::runtime;
 
 use super::{Inputs, Target, Verdict};
@@ -103,7 +103,11 @@ fn read_request(bytes: &[u8]) -> Verdict {
         return Ok(OwnedCall::decode(&request.call).map(drop)?);
     }
     let codec = MessageCodec::request(api.key, head.version);
-    RequestKind::decode(api.key, &mut codec.for_struct(rest)?, codec.struct_version)?;
+    let mut body = codec.for_struct(rest)?;
+    match api.key.in_kafka_protocol() {
+        Some(key) => drop(RequestKind::decode(key, &mut body, codec.struct_version)?),
+        None => messages::read_request(api.key, &mut body, head.version)?,
+    }
     Ok(())
 }
 

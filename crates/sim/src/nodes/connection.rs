@@ -6,9 +6,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
-use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use ottla_env::net::{self, Socket};
+use ottla_wire::apis::ApiKey;
+use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -60,7 +62,8 @@ impl Connection {
         let mut frame = BytesMut::new();
         frame.put_i32(0);
         header.encode(&mut frame, Q::header_version(version)).map_err(broken)?;
-        request.encode(&mut frame, version).map_err(broken)?;
+        let key = ApiKey::try_from(Q::KEY).map_err(|()| broken("unknown API"))?;
+        frame.put(MessageCodec::request(key, version).encode(request).map_err(broken)?);
         let length = frame.len() as i32 - 4;
         frame[..4].copy_from_slice(&length.to_be_bytes());
         self.in_flight.push_back(self.last_id);
@@ -80,7 +83,7 @@ impl Connection {
         let header = ResponseHeader::decode(&mut frame, key.response_header_version(version));
         let id = header.map_err(broken)?.correlation_id;
         assert_eq!(Some(id), self.in_flight.pop_front(), "responses come in order");
-        let response = Q::Response::decode(&mut frame, version).map_err(broken)?;
+        let response = MessageCodec::response(key, version).decode(&mut frame).map_err(broken)?;
         assert!(!frame.has_remaining(), "{key:?}: {} bytes behind the response", frame.remaining());
         Ok(response)
     }

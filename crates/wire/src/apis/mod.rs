@@ -5,14 +5,14 @@
 //! Advertised and served versions differ in one place: librdkafka needs a Produce range that begins
 //! at 0, although no version below 3 exists any more (KAFKA-18659). Kafka does the same.
 
+mod key;
 mod table;
 
+pub use key::ApiKey;
 pub use table::{APIS, OWNED_API};
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-
-use kafka_protocol::messages::ApiKey;
 
 use crate::owned::OWNED_KEY;
 use crate::shape::Shape;
@@ -140,13 +140,24 @@ mod tests {
     fn the_table_is_sorted_and_within_the_versions_of_the_codec() {
         assert!(APIS.windows(2).all(|pair| (pair[0].key as i16) < (pair[1].key as i16)));
         for api in APIS {
-            let known = api.key.valid_versions();
-            let newest =
-                crate::codec::MessageCodec::request(api.key, api.served.max).struct_version;
-            assert!(known.min <= api.served.min && newest <= known.max, "{}", api.name);
+            if let Some(known) = api.key.in_kafka_protocol().map(|key| key.valid_versions()) {
+                let newest =
+                    crate::codec::MessageCodec::request(api.key, api.served.max).struct_version;
+                assert!(known.min <= api.served.min && newest <= known.max, "{}", api.name);
+            }
             assert!(api.served.min <= api.served.max, "{}", api.name);
             assert_eq!(api.served.max, api.advertised.max, "{}", api.name);
             assert_eq!(format!("{:?}", api.key), api.name);
+        }
+    }
+
+    #[test]
+    fn every_api_of_both_is_served_up_to_kafkas_newest_version() {
+        for line in OF_KAFKA.lines().skip(1) {
+            let key = line.split(' ').next().unwrap().parse().unwrap();
+            let Some(api) = Api::find(key) else { continue };
+            let Versions { min, max } = api.advertised;
+            assert_eq!(format!("{key} {} {min}–{max}", api.name), line);
         }
     }
 

@@ -11,11 +11,11 @@ mod tests;
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::ApiKey;
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use ottla_model::varint;
 
 use self::layouts::MessageLayout;
+use crate::apis::ApiKey;
 use crate::request::take_unsigned_varint;
 
 /// The unknown tagged fields of a struct.
@@ -34,7 +34,7 @@ const fn extra(tag: i32, bytes: usize, default: i128) -> ExtraField {
     ExtraField { tag, bytes, default }
 }
 
-/// `TopicId` in requests of OffsetCommit and OffsetFetch.
+/// `TopicId` in requests of OffsetCommit and OffsetFetch, and in both messages of TxnOffsetCommit.
 pub const TOPIC_ID: ExtraField = extra(10_000, 16, 0);
 /// `ShareAcquireMode` in a request of ShareFetch.
 pub const ACQUIRE_MODE: ExtraField = extra(10_001, 1, 0);
@@ -44,6 +44,16 @@ pub const IS_RENEWAL: ExtraField = extra(10_002, 1, 0);
 pub const LOCK_MS: ExtraField = extra(10_003, 4, 0);
 /// `Lag` of a partition in a response to DescribeShareGroupOffsets.
 pub const LAG: ExtraField = extra(10_004, 8, -1);
+/// `ClusterId` in a request of ApiVersions.
+pub const CLUSTER_ID: ExtraText = ExtraText { tag: 10_005 };
+/// `NodeId` in that request.
+pub const NODE_ID: ExtraField = extra(10_006, 4, -1);
+/// `TransactionVersion` of a marker in a request of WriteTxnMarkers.
+pub const TRANSACTION_VERSION: ExtraField = extra(10_007, 1, 0);
+/// `IsCordoned` of a directory in a response to DescribeLogDirs.
+pub const IS_CORDONED: ExtraField = extra(10_008, 1, 0);
+/// `ErrorMessage` of a group in a response to DeleteGroups.
+pub const ERROR_MESSAGE: ExtraText = ExtraText { tag: 10_009 };
 /// Ottla's own tagged field in a request of DescribeShareGroupOffsets. It asks for [`DELIVERY_COUNTS`].
 pub const WANTS_COUNTS: ExtraField = extra(10_100, 1, 0);
 /// Ottla's own tagged fields of a partition in that response: acquired, dead, redelivered and failed records.
@@ -67,6 +77,24 @@ impl ExtraField {
     }
 }
 
+/// A string that its struct lacks. It is null without its tagged field.
+#[derive(Clone, Copy, Debug)]
+pub struct ExtraText {
+    tag: i32,
+}
+
+impl ExtraText {
+    /// Its value.
+    pub fn get(self, fields: &TaggedFields) -> Option<StrBytes> {
+        StrBytes::from_utf8(fields.get(&self.tag)?.clone()).ok()
+    }
+
+    /// The tagged field with a value. Use it only in a version that has the field.
+    pub fn with(self, text: StrBytes) -> (i32, Bytes) {
+        (self.tag, text.into_bytes())
+    }
+}
+
 /// Fields of a structure in a flexible version.
 #[derive(Clone, Copy, Debug)]
 enum LayoutPart {
@@ -78,6 +106,7 @@ enum LayoutPart {
     Inner(MessageLayout),
     /// A field of the new version only.
     Added(ExtraField),
+    AddedText(ExtraText),
     /// A string of the previous version only.
     RemovedText,
 }
@@ -160,7 +189,9 @@ struct LayoutCopy {
 
 impl LayoutCopy {
     fn structure(&mut self, layout: MessageLayout) -> Option<()> {
-        let (mut tagged, mut places) = (TaggedFields::new(), Vec::new());
+        // The added fields: from the wire their values, and for the wire their places.
+        let mut values = Vec::new();
+        let mut places = Vec::new();
         for part in layout {
             match *part {
                 LayoutPart::Fixed(bytes) => self.copy(bytes)?,
@@ -172,25 +203,26 @@ impl LayoutCopy {
                     (0..self.copy_count()?).try_for_each(|_| self.structure(element))?
                 }
                 LayoutPart::Inner(inner) => self.structure(inner)?,
-                LayoutPart::Added(field) if self.is_for_wire => {
-                    places.push((field, self.out.len()));
-                    self.out.put_bytes(0, field.bytes);
+                LayoutPart::Added(_) | LayoutPart::AddedText(_) if self.is_for_wire => {
+                    places.push((*part, self.out.len()));
                 }
-                LayoutPart::Added(field) => drop(tagged.insert(field.tag, self.take(field.bytes)?)),
-                LayoutPart::RemovedText if self.is_for_wire => {
-                    let length = self.varint()?.saturating_sub(1);
-                    self.take(length as usize)?;
-                }
+                LayoutPart::Added(field) => values.push((field.tag, Some(self.take(field.bytes)?))),
+                LayoutPart::AddedText(field) => values.push((field.tag, self.text()?)),
+                LayoutPart::RemovedText if self.is_for_wire => drop(self.text()?),
                 LayoutPart::RemovedText => self.out.put_u8(1),
             }
         }
+        let mut tagged = TaggedFields::new();
         for _ in 0..self.varint()? {
             let (tag, length) = (self.varint()?, self.varint()?);
             tagged.entry(tag.cast_signed()).or_insert(self.take(length as usize)?);
         }
-        for (field, at) in places {
-            self.out[at..at + field.bytes].copy_from_slice(&field.with(field.get(&tagged)).1);
-            tagged.remove(&field.tag);
+        for (tag, value) in values {
+            tagged.remove(&tag);
+            tagged.extend(value.map(|value| (tag, value)));
+        }
+        for (part, at) in places.into_iter().rev() {
+            self.insert(part, at, &mut tagged);
         }
         varint::put(&mut self.out, tagged.len() as u64);
         for (tag, value) in tagged {
@@ -199,6 +231,33 @@ impl LayoutCopy {
             self.out.put(value);
         }
         Some(())
+    }
+
+    /// Moves an added field from the tagged fields to its place.
+    fn insert(&mut self, part: LayoutPart, at: usize, tagged: &mut TaggedFields) {
+        let behind = self.out[at..].to_vec();
+        self.out.truncate(at);
+        match part {
+            LayoutPart::Added(field) => {
+                self.out.put(field.with(field.get(tagged)).1);
+                tagged.remove(&field.tag);
+            }
+            LayoutPart::AddedText(field) => {
+                let text = tagged.remove(&field.tag);
+                varint::put(&mut self.out, text.as_ref().map_or(0, |text| text.len() as u64 + 1));
+                self.out.put(text.unwrap_or_default());
+            }
+            _ => unreachable!("only added fields have places"),
+        }
+        self.out.put_slice(&behind);
+    }
+
+    /// Removes a string; the inner `None` is null.
+    fn text(&mut self) -> Option<Option<Bytes>> {
+        match self.varint()?.checked_sub(1) {
+            Some(length) => self.take(length as usize).map(Some),
+            None => Some(None),
+        }
     }
 
     fn varint(&mut self) -> Option<u32> {

@@ -67,8 +67,16 @@ pub(crate) enum FieldType {
 }
 
 impl Field {
-    fn is_in(&self, version: i16) -> bool {
+    pub(crate) fn is_in(&self, version: i16) -> bool {
         (self.from..=self.to).contains(&version)
+    }
+
+    pub(crate) const fn since(self, from: i16) -> Self {
+        Self { from, ..self }
+    }
+
+    pub(crate) const fn until(self, to: i16) -> Self {
+        Self { to, ..self }
     }
 }
 
@@ -79,11 +87,11 @@ impl FieldType {
     }
 
     pub(crate) const fn since(self, from: i16) -> Field {
-        Field { field_type: self, from, to: i16::MAX }
+        self.always().since(from)
     }
 
     pub(crate) const fn until(self, to: i16) -> Field {
-        Field { field_type: self, from: 0, to }
+        self.always().until(to)
     }
 
     pub(crate) const fn within(self, from: i16, to: i16) -> Field {

@@ -1,11 +1,11 @@
 //! The shapes of the table against `kafka-protocol`, and false counts of every kind.
 
 use bytes::Bytes;
-use kafka_protocol::messages::{ApiKey, RequestKind};
+use kafka_protocol::messages::RequestKind;
 use proptest::prelude::*;
 
 use super::*;
-use crate::apis::{APIS, Api};
+use crate::apis::{APIS, Api, ApiKey};
 
 fn versions() -> impl Iterator<Item = (&'static Api, i16)> {
     APIS.iter().flat_map(|api| (api.served.min..=api.served.max).map(move |v| (api, v)))
@@ -22,11 +22,15 @@ fn walk(api: &Api, version: i16, body: &[u8]) -> Result<(usize, usize), RequestE
     Ok((walk.checked.elements, walk.rest.len()))
 }
 
-/// Whether `kafka-protocol` reads the body, and how many bytes it leaves.
+/// Whether the decoder reads the body, and how many bytes it leaves.
 fn decoded(key: ApiKey, version: i16, body: &[u8]) -> Option<usize> {
     let codec = crate::codec::MessageCodec::request(key, version);
     let mut bytes = codec.for_struct(Bytes::copy_from_slice(body)).ok()?;
-    RequestKind::decode(key, &mut bytes, codec.struct_version).ok().map(|_| bytes.len())
+    let read = match key.in_kafka_protocol() {
+        Some(key) => RequestKind::decode(key, &mut bytes, codec.struct_version).map(drop),
+        None => crate::messages::read_request(key, &mut bytes, version),
+    };
+    read.ok().map(|()| bytes.len())
 }
 
 #[test]

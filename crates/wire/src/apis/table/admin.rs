@@ -1,9 +1,8 @@
 //! The entries of APIs that only operators and their tools use.
 
-use kafka_protocol::messages::ApiKey;
-
 use super::{BOOL, INT8, INT16, INT32, INT64, api};
-use crate::apis::{Api, ApiKind};
+use crate::apis::{Api, ApiKey, ApiKind};
+use crate::messages::UnregisterControllerRequest;
 use crate::shape::FieldType::{Bytes, Fixed, FixedList, List, OptionalInner, Text, TextList};
 use crate::shape::Shape;
 
@@ -81,14 +80,14 @@ pub(super) const ALTER_REPLICA_LOG_DIRS: Api = call(
 pub(super) const DESCRIBE_LOG_DIRS: Api = call(
     ApiKey::DescribeLogDirs,
     "DescribeLogDirs",
-    (1, 4),
+    (1, 5),
     Shape::of(&[List(&TOPIC_PARTITIONS).always()]),
 );
 
 pub(super) const DELETE_GROUPS: Api = call(
     ApiKey::DeleteGroups,
     "DeleteGroups",
-    (0, 2),
+    (0, 3),
     Shape::of(&[
         TextList.always(), // groups
     ]),
@@ -285,6 +284,13 @@ pub(super) const UNREGISTER_BROKER: Api = call(
     Shape::of(&[
         Fixed(INT32).always(), // broker
     ]),
+);
+
+pub(super) const UNREGISTER_CONTROLLER: Api = call(
+    ApiKey::UnregisterController,
+    "UnregisterController",
+    (0, 0),
+    UnregisterControllerRequest::SHAPE,
 );
 
 pub(super) const LIST_CONFIG_RESOURCES: Api = call(

@@ -1,9 +1,7 @@
 //! The entries of the APIs of consumer groups (KIP-848).
 
-use kafka_protocol::messages::ApiKey;
-
 use super::{BOOL, INT32, UUID, api};
-use crate::apis::{Api, ApiKind};
+use crate::apis::{Api, ApiKey, ApiKind};
 use crate::shape::FieldType::{Fixed, FixedList, List, Text, TextList};
 use crate::shape::Shape;
 

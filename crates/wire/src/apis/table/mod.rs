@@ -4,14 +4,13 @@
 mod admin;
 mod consumers;
 mod share;
+mod streams;
 mod telemetry;
 mod tokens;
 mod transactions;
 
-use kafka_protocol::messages::ApiKey;
-
 pub use self::transactions::OWNED_API;
-use super::{Api, ApiKind, Versions};
+use super::{Api, ApiKey, ApiKind, Versions};
 use crate::shape::FieldType::{Bytes, Fixed, FixedList, Inner, List, Text, TextList};
 use crate::shape::Shape;
 
@@ -277,11 +276,13 @@ pub const APIS: &[Api] = &[
     api(
         ApiKey::ApiVersions,
         "ApiVersions",
-        (0, 4),
+        (0, 5),
         ApiKind::Call,
         Shape::of(&[
-            Text.since(3), // name of the software
-            Text.since(3), // its version
+            Text.since(3),         // name of the software
+            Text.since(3),         // its version
+            Text.since(5),         // cluster id
+            Fixed(INT32).since(5), // node id
         ]),
     ),
     api(
@@ -452,9 +453,13 @@ pub const APIS: &[Api] = &[
     share::DESCRIBE,
     share::FETCH,
     share::ACKNOWLEDGE,
+    streams::HEARTBEAT,
+    streams::DESCRIBE,
     share::DESCRIBE_OFFSETS,
     share::ALTER_OFFSETS,
     share::DELETE_OFFSETS,
+    streams::UPDATE_DESCRIPTION,
+    admin::UNREGISTER_CONTROLLER,
 ];
 
 const fn api(

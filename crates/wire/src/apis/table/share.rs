@@ -1,9 +1,7 @@
 //! The entries of the APIs of share groups (KIP-932).
 
-use kafka_protocol::messages::ApiKey;
-
 use super::{BOOL, INT8, INT32, INT64, UUID, api};
-use crate::apis::{Api, ApiKind};
+use crate::apis::{Api, ApiKey, ApiKind};
 use crate::shape::FieldType::{Bytes, Fixed, FixedList, List, Text, TextList};
 use crate::shape::Shape;
 

@@ -1,9 +1,7 @@
 //! The entries of the APIs for metrics of clients (KIP-714).
 
-use kafka_protocol::messages::ApiKey;
-
 use super::{BOOL, INT8, INT32, UUID, api};
-use crate::apis::{Api, ApiKind};
+use crate::apis::{Api, ApiKey, ApiKind};
 use crate::shape::FieldType::{Bytes, Fixed};
 use crate::shape::Shape;
 

@@ -1,9 +1,7 @@
 //! The entries of the APIs for delegation tokens (KIP-48).
 
-use kafka_protocol::messages::ApiKey;
-
 use super::{INT64, api};
-use crate::apis::{Api, ApiKind};
+use crate::apis::{Api, ApiKey, ApiKind};
 use crate::shape::FieldType::{Bytes, Fixed, List, Text};
 use crate::shape::Shape;
 

@@ -1,9 +1,7 @@
 //! The entries of the APIs of transactions (KIP-98, KIP-664, KIP-890).
 
-use kafka_protocol::messages::ApiKey;
-
-use super::{BOOL, INT16, INT32, INT64, api};
-use crate::apis::{Api, ApiKind};
+use super::{BOOL, INT8, INT16, INT32, INT64, UUID, api};
+use crate::apis::{Api, ApiKey, ApiKind};
 use crate::owned::OWNED_VERSION;
 use crate::shape::FieldType::{Bytes, Fixed, FixedList, List, Text, TextList};
 use crate::shape::Shape;
@@ -63,7 +61,7 @@ pub(super) const END: Api = api(
 pub(super) const WRITE_MARKERS: Api = api(
     ApiKey::WriteTxnMarkers,
     "WriteTxnMarkers",
-    (1, 1),
+    (1, 2),
     ApiKind::Call,
     Shape::of(&[List(&Shape::of(&[
         Fixed(INT64).always(), // producer id
@@ -71,6 +69,7 @@ pub(super) const WRITE_MARKERS: Api = api(
         Fixed(BOOL).always(),  // commit
         List(&TOPIC).always(),
         Fixed(INT32).always(), // coordinator epoch
+        Fixed(INT8).since(2),  // transaction version
     ]))
     .always()]),
 );
@@ -78,7 +77,7 @@ pub(super) const WRITE_MARKERS: Api = api(
 pub(super) const OFFSET_COMMIT: Api = api(
     ApiKey::TxnOffsetCommit,
     "TxnOffsetCommit",
-    (0, 5),
+    (0, 6),
     ApiKind::Call,
     Shape::of(&[
         Text.always(),         // transactional id
@@ -89,7 +88,8 @@ pub(super) const OFFSET_COMMIT: Api = api(
         Text.since(3),         // member
         Text.since(3),         // instance
         List(&Shape::of(&[
-            Text.always(), // name
+            Text.until(5),        // name
+            Fixed(UUID).since(6), // id
             List(&Shape::of(&[
                 Fixed(INT32).always(), // partition
                 Fixed(INT64).always(), // offset
