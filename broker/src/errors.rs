@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::TransactionRefusal;
 use ottla_groups::GroupError;
 use ottla_service::{ServiceError, ServiceErrorKind, TokenRefusal};
+use ottla_wire::messages::CONTROLLER_ID_NOT_REGISTERED;
 
 /// An error of the service layer, as a response has it.
 pub(crate) trait KafkaError {
@@ -33,6 +34,7 @@ impl KafkaError for ServiceErrorKind {
             Self::UnknownTopic => Kafka::UnknownTopicOrPartition,
             Self::UnknownTopicId => Kafka::UnknownTopicId,
             Self::InvalidTopic => Kafka::InvalidTopicException,
+            Self::InvalidTopology => Kafka::StreamsInvalidTopology,
             Self::TopicExists => Kafka::TopicAlreadyExists,
             Self::InvalidPartitions => Kafka::InvalidPartitions,
             Self::InvalidReplicationFactor => Kafka::InvalidReplicationFactor,
@@ -113,6 +115,7 @@ impl KafkaError for ServiceError {
 /// A code as metrics show it: Kafka's name for it, of which there are a hundred.
 pub fn label(code: i16) -> String {
     match Kafka::try_from_code(code) {
+        Some(CONTROLLER_ID_NOT_REGISTERED) => "ControllerIdNotRegistered".to_owned(),
         Some(Kafka::Unknown(_)) => "Unknown".to_owned(),
         Some(error) => format!("{error:?}"),
         None => "None".to_owned(),
@@ -135,7 +138,9 @@ pub fn group(error: GroupError) -> Kafka {
         GroupError::GroupFull => Kafka::GroupMaxSizeReached,
         GroupError::InvalidSessionTimeout => Kafka::InvalidSessionTimeout,
         GroupError::InvalidGroupId => Kafka::InvalidGroupId,
-        GroupError::InvalidRequest => Kafka::InvalidRequest,
+        GroupError::InvalidRequest | GroupError::TopologyChanged | GroupError::UnknownTask => {
+            Kafka::InvalidRequest
+        }
         GroupError::GroupNotFound => Kafka::GroupIdNotFound,
         GroupError::NotEmpty => Kafka::NonEmptyGroup,
         GroupError::Unsupported => Kafka::UnsupportedVersion,

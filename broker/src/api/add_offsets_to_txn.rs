@@ -7,8 +7,9 @@
 //!
 //! Sources: `AddOffsetsToTxnRequest.json`, `KafkaApis.handleAddOffsetsToTxnRequest`.
 
-use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, ApiKey};
+use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use ottla_service::{Caller, ClientName, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};

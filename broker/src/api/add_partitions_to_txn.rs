@@ -17,9 +17,10 @@ use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnT
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
-use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey};
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use ottla_model::AclOperation;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
+use ottla_wire::apis::ApiKey;
 use tokio::time::Instant;
 
 use super::Handler;

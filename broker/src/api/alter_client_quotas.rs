@@ -12,12 +12,13 @@ use kafka_protocol::messages::alter_client_quotas_request::EntryData;
 use kafka_protocol::messages::alter_client_quotas_response::{
     EntityData, EntryData as EntryResult,
 };
-use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, ApiKey};
+use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::change_turns::ChangeTurns;
 use ottla_service::repeated::repeated;
 use ottla_service::security::quotas::entities;
 use ottla_service::{Caller, QuotaAlteration, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -15,10 +15,11 @@
 
 use std::iter::repeat;
 
-use kafka_protocol::messages::{self, ApiKey};
+use kafka_protocol::messages::{self};
 use ottla_service::{
     Caller, ConfigEdit, ConfigResource, EditKind, OtherConfigs, ResourceKind, Service, ServiceError,
 };
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -16,10 +16,11 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ApiKey,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
 use ottla_model::BrokerId;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -8,10 +8,9 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition as PartitionResult,
     AlterShareGroupOffsetsResponseTopic as TopicResult,
 };
-use kafka_protocol::messages::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey,
-};
+use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

@@ -1,4 +1,4 @@
-//! ApiVersions (key 18), versions 0–4.
+//! ApiVersions (key 18), versions 0–5.
 //!
 //! Lists the APIs and versions of the one table. A request in an unknown version gets error 35 in a
 //! response of version 0, so that the client can ask again in a known one. Feature fields are sent
@@ -9,21 +9,26 @@
 //! - v2: throttled clients are answered at once.
 //! - v3: client software name and version (KIP-511), flexible versions, features (KIP-584).
 //! - v4: features with minimum 0 may be listed (KAFKA-17492).
+//! - v5: the cluster and the broker that the client expects (KIP-1242). After REBOOTSTRAP_REQUIRED it starts again from its
+//!   bootstrap servers. Before a login nothing is compared, because the client's namespace is not known.
 //!
 //! Sources: Kafka's `ApiVersionsRequest.json`, `ApiVersionManager`.
 
 use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::ApiVersionsRequest;
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::feature_level::{NEWEST, SHARE_GROUPS_FROM, TRANSACTIONS_FROM};
-use ottla_model::FeatureLevel;
+use ottla_format::feature_level::{
+    NEWEST, SHARE_GROUPS_FROM, STREAMS_GROUPS_FROM, TRANSACTIONS_FROM,
+};
+use ottla_model::{BrokerId, FeatureLevel};
 use ottla_service::cluster_settings::CONSUMER_GROUPS_FROM;
 use ottla_service::routing::libraries::JAVA_CLIENT;
 use ottla_service::{Caller, Service, ServiceError, Software};
-use ottla_wire::apis::APIS;
+use ottla_wire::apis::{APIS, Api, ApiKey};
+use ottla_wire::codec::{CLUSTER_ID, NODE_ID};
 use ottla_wire::owned::{OWNED_KEY, OWNED_SOFTWARE, OWNED_VERSION};
 
 use super::Handler;
@@ -39,6 +44,12 @@ pub(super) const HANDLER: Handler = Handler {
     start: |request| Box::pin(respond(request)),
     refuse: request::refuse::<ApiVersionsResponse>,
 };
+
+/// From this version on a request can name a cluster and a broker.
+const EXPECTED_IDS_FROM: i16 = 5;
+
+/// The feature level from which all brokers serve the other new versions of Kafka 4.4.
+const KAFKA_4_4_FROM: FeatureLevel = FeatureLevel(15);
 
 /// A feature of Kafka. Its level follows from Ottla's feature level of the cluster, which an operator raises
 /// after an upgrade.
@@ -74,13 +85,21 @@ pub(super) const FEATURES: &[Feature] = &[
     Feature { name: "group.version", min: 1, levels: &[(CONSUMER_GROUPS_FROM, 1)] },
     Feature { name: "transaction.version", min: 1, levels: &[(TRANSACTIONS_FROM, 2)] },
     Feature { name: "share.version", min: 1, levels: &[(SHARE_GROUPS_FROM, 1)] },
+    Feature { name: "streams.version", min: 1, levels: &[(STREAMS_GROUPS_FROM, 1)] },
 ];
 
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, responses, .. } = scope;
-    let response = answer(service, caller, &mut request)?;
+    let response = answer(service, caller, &mut request, LoginPhase::Done)?;
     let response = request.encoder(service).encode(responses, response).await?;
     Ok(PendingResponse::ready(response))
+}
+
+/// Whether a connection has its final identity.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LoginPhase {
+    Pending,
+    Done,
 }
 
 /// Answers a request, also before a login, and notes the client's library.
@@ -88,6 +107,7 @@ pub(crate) fn answer(
     service: &Service,
     caller: &mut Caller,
     request: &mut ReceivedRequest,
+    login: LoginPhase,
 ) -> Result<ApiVersionsResponse, CloseConnection> {
     let level = service.feature_level();
     if request.is_unknown_version {
@@ -96,7 +116,27 @@ pub(crate) fn answer(
     let body = request.decode()?;
     caller.software = software(&body);
     service.note_greeting(caller);
-    Ok(supported_apis(caller, request.version, &body, level))
+    let refusal = |error: Kafka| Ok(ApiVersionsResponse::default().with_error_code(error.code()));
+    if request.version >= 3
+        && !(is_software(&body.client_software_name) && is_software(&body.client_software_version))
+    {
+        return refusal(Kafka::InvalidRequest);
+    }
+    if request.version >= EXPECTED_IDS_FROM {
+        let fields = &body.unknown_tagged_fields;
+        match (CLUSTER_ID.get(fields), NODE_ID.get(fields) as i32) {
+            (None, -1) => {}
+            (None, _) | (_, -1) => return refusal(Kafka::InvalidRequest),
+            (Some(cluster), node) => {
+                if login == LoginPhase::Done
+                    && service.is_misdirected(caller, &cluster, BrokerId(node))
+                {
+                    return refusal(Kafka::RebootstrapRequired);
+                }
+            }
+        }
+    }
+    Ok(supported_apis(caller, request.version, level))
 }
 
 impl ApiResponse for ApiVersionsResponse {
@@ -117,18 +157,7 @@ impl ErrorCodes for ApiVersionsResponse {
     }
 }
 
-fn supported_apis(
-    caller: &Caller,
-    version: i16,
-    request: &ApiVersionsRequest,
-    level: FeatureLevel,
-) -> ApiVersionsResponse {
-    if version >= 3
-        && !(is_software(&request.client_software_name)
-            && is_software(&request.client_software_version))
-    {
-        return ApiVersionsResponse::default().with_error_code(Kafka::InvalidRequest.code());
-    }
+fn supported_apis(caller: &Caller, version: i16, level: FeatureLevel) -> ApiVersionsResponse {
     let mut response = ApiVersionsResponse::default().with_api_keys(api_keys(level));
     if &*caller.software.name == OWNED_SOFTWARE {
         let private = ApiVersion::default().with_api_key(OWNED_KEY);
@@ -188,20 +217,9 @@ fn is_software(text: &str) -> bool {
 
 /// The APIs that the cluster has: clients choose their group protocol by this list.
 fn api_keys(level: FeatureLevel) -> Vec<ApiVersion> {
-    let one = |api: &ottla_wire::apis::Api| {
-        let max = match api.key {
-            ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe
-                if level < CONSUMER_GROUPS_FROM =>
-            {
-                return None;
-            }
-            _ if level >= SHARE_GROUPS_FROM => api.advertised.max,
-            _ if api.name.contains("Share") => return None,
-            // The request may reach a broker of an earlier release, through a load balancer or as its coordinator.
-            ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
-            ApiKey::ListOffsets => 10,
-            _ => api.advertised.max,
-        };
+    let listed = |api: &Api| {
+        let mut versions = api.advertised.min..=api.advertised.max;
+        let max = versions.rfind(|version| listed_from(api, *version) <= level)?;
         Some(
             ApiVersion::default()
                 .with_api_key(api.key as i16)
@@ -209,7 +227,27 @@ fn api_keys(level: FeatureLevel) -> Vec<ApiVersion> {
                 .with_max_version(max),
         )
     };
-    APIS.iter().filter_map(one).collect()
+    APIS.iter().filter_map(listed).collect()
+}
+
+/// The feature level from which a version is listed. Below it, a request may reach a broker of an earlier release,
+/// through a load balancer or as its coordinator.
+fn listed_from(api: &Api, version: i16) -> FeatureLevel {
+    match (api.key, version) {
+        (ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe, _) => CONSUMER_GROUPS_FROM,
+        (ApiKey::OffsetCommit | ApiKey::OffsetFetch, 10..) | (ApiKey::ListOffsets, 11..) => {
+            SHARE_GROUPS_FROM
+        }
+        (ApiKey::ApiVersions, 5..)
+        | (ApiKey::WriteTxnMarkers, 2..)
+        | (ApiKey::TxnOffsetCommit, 6..)
+        | (ApiKey::DescribeLogDirs, 5..)
+        | (ApiKey::DeleteGroups, 3..)
+        | (ApiKey::UnregisterController, _) => KAFKA_4_4_FROM,
+        _ if api.name.contains("Share") => SHARE_GROUPS_FROM,
+        _ if api.name.starts_with("Streams") => STREAMS_GROUPS_FROM,
+        _ => FeatureLevel::NONE,
+    }
 }
 
 #[cfg(test)]

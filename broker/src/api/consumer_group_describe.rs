@@ -13,7 +13,7 @@ use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName as KafkaName,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::GroupKind;
@@ -21,6 +21,7 @@ use ottla_groups::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use ottla_model::{PartitionId, ResourceType};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

@@ -12,9 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as OwnedPartitions;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
-};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::consumer::Assignor;
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
@@ -23,6 +21,7 @@ use ottla_service::{
     Caller, ClientName, GroupService, Service, ServiceError, ServiceErrorKind as Kind,
 };
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

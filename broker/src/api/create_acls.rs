@@ -7,11 +7,12 @@
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
-use kafka_protocol::messages::{ApiKey, CreateAclsRequest, CreateAclsResponse};
+use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -4,10 +4,9 @@
 //!
 //! Sources: KIP-48, Kafka's `CreateDelegationTokenRequest.json`, `KafkaApis.handleCreateTokenRequest`.
 
-use kafka_protocol::messages::{
-    ApiKey, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
-};
+use kafka_protocol::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 use ottla_service::{Caller, IssuedToken, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::token_fields::{kind_and_name, period, principal};

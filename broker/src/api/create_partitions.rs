@@ -8,15 +8,16 @@
 //!
 //! Sources: Kafka's `CreatePartitionsRequest.json`, `ReplicationControlManager.createPartitions`.
 
+use kafka_protocol::messages::TopicName as WireName;
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsRequest, CreatePartitionsTopic,
 };
 use kafka_protocol::messages::create_partitions_response::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
-use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use ottla_model::BrokerId;
 use ottla_service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOptions};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -12,7 +12,6 @@
 //!
 //! Sources: Kafka's `CreateTopicsRequest.json`, `ReplicationControlManager.createTopics`.
 
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
@@ -22,6 +21,7 @@ use ottla_control_api::topic_configs;
 use ottla_model::BrokerId;
 use ottla_service::configs::topic::{InheritedConfigs, describe_tags};
 use ottla_service::{CreatedTopic, NewTopic, ServiceError, ServiceErrorKind, TopicChangeOptions};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::{Handler, list_response};

@@ -8,10 +8,11 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl,
 };
-use kafka_protocol::messages::{ApiKey, DeleteAclsRequest, DeleteAclsResponse};
+use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use ottla_authorizer::{AclFilter, PatternFilter};
 use ottla_model::{AclBinding, AclOperation, AclPermission, PatternType, ResourceType};
 use ottla_service::{Caller, DeletedAcls, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

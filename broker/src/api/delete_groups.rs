@@ -1,16 +1,19 @@
-//! DeleteGroups (key 42), versions 0–2: deletes groups without members, with their offsets.
+//! DeleteGroups (key 42), versions 0–3: deletes groups without members, with their offsets.
 //!
 //! Only a group's coordinator deletes it. Each group has its own result: NON_EMPTY_GROUP while it has
 //! members, GROUP_ID_NOT_FOUND when it does not exist.
 //!
 //! - 1: throttled clients are answered at once
 //! - 2: flexible
+//! - 3: a message beside an error whose code does not say it all
 //!
 //! Source: `DeleteGroupsRequest.json`, `GroupCoordinatorShard.deleteGroups`.
 
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
-use kafka_protocol::messages::{ApiKey, DeleteGroupsRequest, DeleteGroupsResponse};
+use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
+use ottla_wire::codec::ERROR_MESSAGE;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -22,6 +25,9 @@ pub(super) const HANDLER: Handler = Handler {
     start: |request| request.respond(handle),
     refuse: request::refuse::<DeleteGroupsResponse>,
 };
+
+/// From this version on a result has a message.
+const MESSAGES_FROM: i16 = 3;
 
 /// Handles a request. Waits until the deletions are archived.
 async fn handle(
@@ -36,10 +42,14 @@ async fn handle(
 impl ApiResponse for DeleteGroupsResponse {
     type Request = DeleteGroupsRequest;
 
-    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
-        let results = request.groups_names.into_iter().map(|id| {
-            DeletableGroupResult::default().with_group_id(id).with_error_code(error.code())
-        });
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let message = error.text().filter(|_| version >= MESSAGES_FROM);
+        let refused = DeletableGroupResult::default()
+            .with_error_code(error.code())
+            .with_unknown_tagged_fields(
+                message.map(|text| ERROR_MESSAGE.with(text)).into_iter().collect(),
+            );
+        let results = request.groups_names.into_iter().map(|id| refused.clone().with_group_id(id));
         Self::default().with_results(results.collect())
     }
 

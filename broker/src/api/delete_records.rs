@@ -10,13 +10,13 @@
 
 use std::iter::repeat;
 
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use ottla_model::Offset;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

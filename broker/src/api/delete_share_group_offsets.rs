@@ -3,10 +3,9 @@
 //! Source: `DeleteShareGroupOffsetsRequest.json`.
 
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as TopicResult;
-use kafka_protocol::messages::{
-    ApiKey, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
-};
+use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

@@ -10,14 +10,15 @@
 //!
 //! Sources: Kafka's `DeleteTopicsRequest.json`, `ControllerApis.deleteTopics`.
 
+use kafka_protocol::messages::TopicName as WireName;
 use kafka_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use kafka_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
-use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::TopicId;
 use ottla_service::{Caller, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicDeletion};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

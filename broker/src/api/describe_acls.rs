@@ -9,9 +9,10 @@
 
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use kafka_protocol::messages::{ApiKey, DescribeAclsRequest, DescribeAclsResponse};
+use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use ottla_model::AclBinding;
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::{Handler, delete_acls};
 use crate::errors::KafkaError as _;

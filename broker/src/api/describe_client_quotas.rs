@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
-use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::security::{QuotaEntity, Quotas};
 use ottla_service::security::quotas::entities;
 use ottla_service::{ServiceError, ServiceErrorKind as Kind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

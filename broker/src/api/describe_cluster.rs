@@ -13,9 +13,10 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::describe_cluster_response::{
     DescribeClusterBroker, DescribeClusterResponse,
 };
-use kafka_protocol::messages::{ApiKey, BrokerId, DescribeClusterRequest};
+use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::metadata::controller;

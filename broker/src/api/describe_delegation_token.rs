@@ -7,10 +7,9 @@
 use kafka_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
-use kafka_protocol::messages::{
-    ApiKey, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
-};
+use kafka_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 use ottla_service::{Caller, IssuedToken, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::token_fields::{kind_and_name, principal};

@@ -1,4 +1,4 @@
-//! DescribeLogDirs (key 35), versions 1–4: the sizes of partitions.
+//! DescribeLogDirs (key 35), versions 1–5: the sizes of partitions.
 //!
 //! All brokers share one store, which is shown as one directory, `remote://` and its place. A broker
 //! lists the partitions whose leader it is for this client: tools that add up the sizes of all brokers
@@ -6,6 +6,7 @@
 //!
 //! - v2: flexible versions. v3: an error for the whole request.
 //! - v4: the size of the directory (KIP-827), which no store tells.
+//! - v5: whether the directory is cordoned (KIP-1066), which it never is.
 //!
 //! Sources: Kafka's `DescribeLogDirsRequest.json`, `ReplicaManager.describeLogDirs`.
 
@@ -13,10 +14,11 @@ use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName as WireName,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName as WireName,
 };
 use ottla_service::routing::client_zone;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, TopicSizes};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

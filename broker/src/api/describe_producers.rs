@@ -11,9 +11,10 @@ use kafka_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
 use kafka_protocol::messages::{
-    ApiKey, DescribeProducersRequest, DescribeProducersResponse, ProducerId as WireId,
+    DescribeProducersRequest, DescribeProducersResponse, ProducerId as WireId,
 };
 use ottla_service::{Caller, DescribedProducer, PartitionsOf, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

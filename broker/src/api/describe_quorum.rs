@@ -14,10 +14,11 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
-use kafka_protocol::messages::{ApiKey, BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
+use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::{CallError, MemberRole, MemberStatus, QuorumStatus};
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

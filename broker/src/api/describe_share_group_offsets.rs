@@ -12,7 +12,7 @@ use kafka_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseTopic as TopicResult,
 };
 use kafka_protocol::messages::{
-    ApiKey, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
 use ottla_groups::GroupError;
 use ottla_service::{
@@ -20,6 +20,7 @@ use ottla_service::{
     ShareTopicProgress,
 };
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -13,7 +13,7 @@ use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+    BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     TopicName as WireName,
 };
 use ottla_model::ResourceType;
@@ -21,6 +21,7 @@ use ottla_service::routing::route::ClientRoute;
 use ottla_service::{
     Access, Caller, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
 };
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

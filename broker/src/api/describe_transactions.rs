@@ -6,7 +6,7 @@
 
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use kafka_protocol::messages::{
-    ApiKey, DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName,
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName,
     TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
@@ -14,6 +14,7 @@ use ottla_service::{
     Caller, DescribedTransaction, Service, ServiceError, ServiceErrorKind as Kind,
 };
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use tokio::time::Instant;
 
 use super::Handler;

@@ -10,10 +10,11 @@
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
-use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::routing::client_zone;
 use ottla_service::{Caller, ClientTopic, PartitionsOf, Service, ServiceError, partition_of};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -11,8 +11,9 @@
 //!
 //! Sources: `EndTxnRequest.json`, `TransactionCoordinator.endTransaction`.
 
-use kafka_protocol::messages::{ApiKey, EndTxnRequest, EndTxnResponse, ProducerId};
+use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};

@@ -5,10 +5,9 @@
 //!
 //! Sources: KIP-48, Kafka's `ExpireDelegationTokenRequest.json`, `DelegationTokenControlManager`.
 
-use kafka_protocol::messages::{
-    ApiKey, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
-};
+use kafka_protocol::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::token_fields::period;

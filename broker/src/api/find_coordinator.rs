@@ -19,11 +19,12 @@ use std::collections::BTreeMap;
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
-use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
+use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::{Coordinators, GroupError};
 use ottla_model::AclOperation;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

@@ -6,11 +6,12 @@
 //! Sources: KIP-714, Kafka's `GetTelemetrySubscriptionsRequest.json`, `ClientMetricsManager`.
 
 use kafka_protocol::messages::{
-    ApiKey, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::pushed_metrics::ClientTraits;
 use ottla_service::{Caller, Service, ServiceError, random_uuid};
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

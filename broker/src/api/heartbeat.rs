@@ -9,9 +9,10 @@
 //!
 //! Source: `HeartbeatRequest.json`, `GroupMetadataManager.classicGroupHeartbeat`.
 
-use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
+use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use ottla_groups::Heartbeat;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

@@ -13,8 +13,9 @@
 //!
 //! Sources: Kafka's `InitProducerIdRequest.json`, `TransactionCoordinator.handleInitProducerId`.
 
-use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
+use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, producer};

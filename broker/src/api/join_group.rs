@@ -17,11 +17,12 @@
 //! Source: `JoinGroupRequest.json`, `GroupMetadataManager.classicGroupJoin`.
 
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
-use kafka_protocol::messages::{ApiKey, JoinGroupRequest, JoinGroupResponse};
+use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::limits::PROTOCOLS_PER_MEMBER_MAX;
 use ottla_groups::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

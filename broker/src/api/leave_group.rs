@@ -11,10 +11,11 @@
 
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
-use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
+use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, LeaveGroup, LeavingMember};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

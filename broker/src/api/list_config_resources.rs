@@ -7,9 +7,10 @@
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource;
-use kafka_protocol::messages::{ApiKey, ListConfigResourcesRequest, ListConfigResourcesResponse};
+use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::{Caller, ResourceKind, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -21,7 +21,6 @@
 use std::iter::repeat;
 use std::time::Duration;
 
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -33,6 +32,7 @@ use ottla_service::{
     Caller, FoundOffset, OffsetTarget, PartitionsOf, Service, ServiceError, ServiceErrorKind,
 };
 use ottla_storage::read::IsolationLevel;
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -4,9 +4,10 @@
 //! Sources: KIP-455, Kafka's `ListPartitionReassignmentsRequest.json`.
 
 use kafka_protocol::messages::{
-    ApiKey, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -9,14 +9,14 @@
 
 use kafka_protocol::messages::list_transactions_response::TransactionState as ListedTransaction;
 use kafka_protocol::messages::{
-    ApiKey, ListTransactionsRequest, ListTransactionsResponse, ProducerId as WireId,
-    TransactionalId,
+    ListTransactionsRequest, ListTransactionsResponse, ProducerId as WireId, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::ProducerId;
 use ottla_model::TransactionState::{self, CompleteAbort, CompleteCommit, Empty, Ongoing};
 use ottla_service::{Caller, Service, ServiceError, TransactionFilter};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -27,7 +27,7 @@ use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataReques
 use kafka_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use kafka_protocol::messages::{ApiKey, BrokerId, TopicName as WireName};
+use kafka_protocol::messages::{BrokerId, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
 use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
@@ -41,6 +41,7 @@ use ottla_service::{
     Caller, ClientChannel, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicKey,
     is_internal,
 };
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

@@ -78,18 +78,22 @@ mod share_fields;
 mod share_group_describe;
 mod share_group_heartbeat;
 pub(crate) mod stakes;
+mod streams_fields;
+mod streams_group_describe;
+mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
 pub(crate) mod sync_group;
 mod token_fields;
 mod transaction_fields;
 mod txn_offset_commit;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 mod write_txn_markers;
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiKey;
 use ottla_service::{Caller, Service, ServiceError};
-use ottla_wire::apis::APIS;
+use ottla_wire::apis::{APIS, ApiKey};
 
 use crate::request::{
     CloseConnection, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
@@ -172,9 +176,13 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     share_group_describe::HANDLER,
     share_fetch::HANDLER,
     share_acknowledge::HANDLER,
+    streams_group_heartbeat::HANDLER,
+    streams_group_describe::HANDLER,
     describe_share_group_offsets::HANDLER,
     alter_share_group_offsets::HANDLER,
     delete_share_group_offsets::HANDLER,
+    streams_group_topology_description_update::HANDLER,
+    unregister_controller::HANDLER,
 ];
 
 // An API without a handler, or in another place than its handler, does not compile.

@@ -19,9 +19,7 @@ use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use kafka_protocol::messages::{
-    ApiKey, OffsetCommitRequest, OffsetCommitResponse, TopicName as KafkaName,
-};
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, TopicName as KafkaName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
@@ -29,6 +27,7 @@ use ottla_service::{
     Caller, ClientName, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError,
     ServiceErrorKind,
 };
+use ottla_wire::apis::ApiKey;
 use ottla_wire::codec::{TOPIC_ID, TaggedFields};
 use uuid::Uuid;
 

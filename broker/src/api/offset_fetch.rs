@@ -38,8 +38,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    ApiKey, GroupId as KafkaGroupId, OffsetFetchRequest, OffsetFetchResponse,
-    TopicName as KafkaName,
+    GroupId as KafkaGroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
@@ -51,6 +50,7 @@ use ottla_service::{
     PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicKey, TopicOffsets,
 };
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

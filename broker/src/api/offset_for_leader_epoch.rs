@@ -13,7 +13,6 @@
 
 use std::iter::repeat;
 
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition,
 };
@@ -21,6 +20,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

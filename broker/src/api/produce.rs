@@ -30,7 +30,7 @@ use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
     ProduceResponse, TopicProduceResponse,
 };
-use kafka_protocol::messages::{ApiKey, BrokerId, ProduceRequest, TopicName};
+use kafka_protocol::messages::{BrokerId, ProduceRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::{TimestampMs, TopicId};
 use ottla_service::routing::client_zone::serving_zone;
@@ -42,6 +42,7 @@ use ottla_service::{
     ServiceError, TopicKey,
 };
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use tokio::time::Instant;
 use uuid::Uuid;
 

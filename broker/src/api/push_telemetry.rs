@@ -5,9 +5,10 @@
 //!
 //! Sources: KIP-714, Kafka's `PushTelemetryRequest.json`, `ClientMetricsManager`.
 
-use kafka_protocol::messages::{ApiKey, PushTelemetryRequest, PushTelemetryResponse};
+use kafka_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 use ottla_service::pushed_metrics::MetricsPush;
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::get_telemetry_subscriptions::traits;

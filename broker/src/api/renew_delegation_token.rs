@@ -4,8 +4,9 @@
 //!
 //! Sources: KIP-48, Kafka's `RenewDelegationTokenRequest.json`, `DelegationTokenControlManager`.
 
-use kafka_protocol::messages::{ApiKey, RenewDelegationTokenRequest, RenewDelegationTokenResponse};
+use kafka_protocol::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::token_fields::period;

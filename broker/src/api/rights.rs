@@ -5,14 +5,13 @@
 //!
 //! Sources: Kafka's `KafkaApis`, `ControllerApis`.
 
-use kafka_protocol::messages::ApiKey as Key;
 use ottla_model::AclOperation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite,
     Read, Write,
 };
 use ottla_model::ResourceType::{Cluster, Group, Topic, TransactionalId};
 use ottla_model::{AclOperation, ResourceType};
-use ottla_wire::apis::APIS;
+use ottla_wire::apis::{APIS, ApiKey as Key};
 
 use self::ApiScope::{Connection, Namespace, WholeCluster};
 
@@ -159,9 +158,14 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::ShareGroupDescribe, Namespace, &[(Describe, Group)]).note("Also DESCRIBE on every TOPIC that is assigned to a member."),
     row(Key::ShareFetch, Namespace, &[(Read, Group), (Read, Topic)]),
     row(Key::ShareAcknowledge, Namespace, &[(Read, Group), (Read, Topic)]),
+    row(Key::StreamsGroupHeartbeat, Namespace, &[(Read, Group), (Describe, Topic)])
+        .note("A missing internal topic is created only with the right of CreateTopics."),
+    row(Key::StreamsGroupDescribe, Namespace, &[(Describe, Group)]).note("Also DESCRIBE on every TOPIC of the topology."),
     row(Key::DescribeShareGroupOffsets, Namespace, &[(Describe, Group), (Describe, Topic)]),
     row(Key::AlterShareGroupOffsets, Namespace, &[(Read, Group), (Read, Topic)]).audited(true),
     row(Key::DeleteShareGroupOffsets, Namespace, &[(Delete, Group), (Read, Topic)]),
+    row(Key::StreamsGroupTopologyDescriptionUpdate, Namespace, &[(Read, Group)]).note(NO_EFFECT),
+    row(Key::UnregisterController, WholeCluster, &[(Alter, Cluster)]).audited(false).note(NO_EFFECT),
 ];
 
 // An API without a row, and so without a scope, does not compile.

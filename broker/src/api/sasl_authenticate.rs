@@ -8,9 +8,10 @@
 //! Sources: Kafka's `SaslAuthenticateRequest.json`, `KafkaApis.handleSaslAuthenticateRequest`.
 
 use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::messages::{ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse};
+use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

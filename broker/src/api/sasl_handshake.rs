@@ -9,8 +9,9 @@
 //! Sources: Kafka's `SaslHandshakeRequest.json`, `KafkaApis.handleSaslHandshakeRequest`.
 
 use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest, SaslHandshakeResponse};
+use kafka_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -7,8 +7,9 @@
 use kafka_protocol::messages::share_acknowledge_response::{
     PartitionData, ShareAcknowledgeTopicResponse,
 };
-use kafka_protocol::messages::{ApiKey, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use kafka_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use ottla_service::{ServiceError, ServiceErrorKind, ShareReply, ShareRequest};
+use ottla_wire::apis::ApiKey;
 use ottla_wire::codec::{IS_RENEWAL, LOCK_MS};
 use uuid::Uuid;
 

@@ -7,11 +7,12 @@
 //!
 //! Sources: `ShareFetchRequest.json`, `KafkaApis.handleShareFetchRequest`.
 
-use kafka_protocol::messages::{ApiKey, ShareFetchRequest, ShareFetchResponse};
+use kafka_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 use ottla_service::share::limits::RETRY_PAUSE;
 use ottla_service::{
     FetchOptions, ServiceError, ServiceErrorKind, ShareFetchOptions, ShareReply, ShareRequest,
 };
+use ottla_wire::apis::ApiKey;
 use ottla_wire::codec::{ACQUIRE_MODE, IS_RENEWAL};
 use ottla_wire::share_fetch_response::{SharedPartitionData, SharedRecords};
 

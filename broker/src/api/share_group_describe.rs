@@ -5,12 +5,13 @@
 use kafka_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
-use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
+use kafka_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_format::command::GroupKind;
 use ottla_groups::DescribedConsumer;
 use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

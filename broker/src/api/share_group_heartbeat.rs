@@ -5,10 +5,11 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
 use ottla_service::{Caller, ClientName, Service, ServiceError, ServiceErrorKind};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;

@@ -1,8 +1,8 @@
 //! The harm that a request of each API can do when it is late, and the error that it gets then.
 
-use kafka_protocol::messages::ApiKey;
 use ottla_groups::GroupError;
 use ottla_service::{ServiceError, ServiceErrorKind as Kind, Stake};
+use ottla_wire::apis::ApiKey;
 
 /// An API changes state unless it is listed as one that does not.
 pub(crate) fn stake_of(key: ApiKey) -> Stake {
@@ -19,6 +19,7 @@ pub(crate) fn stake_of(key: ApiKey) -> Stake {
         | K::SyncGroup
         | K::ConsumerGroupHeartbeat
         | K::ShareGroupHeartbeat
+        | K::StreamsGroupHeartbeat
         | K::OffsetCommit
         | K::OffsetDelete
         | K::DeleteGroups => Stake::Group,
@@ -42,6 +43,9 @@ pub(crate) fn stake_of(key: ApiKey) -> Stake {
         | K::DescribeGroups
         | K::ConsumerGroupDescribe
         | K::ShareGroupDescribe
+        | K::StreamsGroupDescribe
+        | K::StreamsGroupTopologyDescriptionUpdate
+        | K::UnregisterController
         | K::DescribeShareGroupOffsets
         | K::DescribeAcls
         | K::DescribeConfigs

@@ -11,11 +11,12 @@
 //!
 //! Source: `SyncGroupRequest.json`, `GroupMetadataManager.classicGroupSync`.
 
-use kafka_protocol::messages::{ApiKey, SyncGroupRequest, SyncGroupResponse};
+use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, SyncGroup};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

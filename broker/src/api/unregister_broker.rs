@@ -5,9 +5,10 @@
 //!
 //! Sources: Kafka's `UnregisterBrokerRequest.json`, `ReplicationControlManager.unregisterBroker`.
 
-use kafka_protocol::messages::{ApiKey, UnregisterBrokerRequest, UnregisterBrokerResponse};
+use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use ottla_model::BrokerId;
 use ottla_service::{Caller, Service, ServiceError};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::KafkaError as _;

@@ -13,9 +13,10 @@
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
-use kafka_protocol::messages::{ApiKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
+use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use ottla_model::FeatureLevel;
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use super::api_versions::FEATURES;

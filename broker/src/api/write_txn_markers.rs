@@ -1,7 +1,9 @@
-//! WriteTxnMarkers (key 27), version 1: an operator aborts a transaction (`kafka-transactions abort`).
+//! WriteTxnMarkers (key 27), versions 1–2: an operator aborts a transaction (`kafka-transactions abort`).
 //!
 //! Kafka writes one marker into each named partition. Here the transaction ends in all of its partitions, and its
 //! producer is fenced: nothing can be half committed. For the same reason a commit marker gets INVALID_REQUEST.
+//!
+//! - 2: the transaction's version (KIP-1228), by which Kafka checks the epoch of a coordinator's marker. It has no effect here.
 //!
 //! Sources: KIP-664, `WriteTxnMarkersRequest.json`.
 
@@ -11,8 +13,9 @@ use kafka_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
-use kafka_protocol::messages::{ApiKey, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use kafka_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
+use ottla_wire::apis::ApiKey;
 use tokio::time::Instant;
 
 use super::Handler;

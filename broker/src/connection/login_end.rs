@@ -4,9 +4,9 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_protocol::messages::ApiKey;
 use ottla_sasl::{Login, LoginSource, LoginStanding};
 use ottla_service::Service;
+use ottla_wire::apis::ApiKey;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

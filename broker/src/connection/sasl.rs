@@ -18,8 +18,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::security::SecurityWatch;
@@ -30,6 +30,7 @@ use ottla_sasl::{
     Authenticator, Login, LoginError, LoginSource, LoginStanding, ServerExchange, ServerStep,
 };
 use ottla_service::{Caller, Service};
+use ottla_wire::apis::ApiKey;
 use ottla_wire::frame::FrameReader;
 use ottla_wire::request::RequestHead;
 use ottla_wire::response::Frame;
@@ -37,7 +38,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::receive::closed_for_long;
 use super::{ConnectionEnd, ConnectionInfo, login_limits as limits};
-use crate::api::api_versions;
+use crate::api::api_versions::{self, LoginPhase};
 use crate::request::{ApiResponse, CloseConnection, ReceivedRequest};
 
 /// The requests of a login.
@@ -196,7 +197,8 @@ impl SaslSession {
         let out_of_order = || Some(ConnectionEnd::LoginFailed("a request out of order".into()));
         match (request.api.key, self.pending.is_some()) {
             (ApiKey::ApiVersions, false) => {
-                let response = api_versions::answer(service, caller, &mut request)?;
+                let response =
+                    api_versions::answer(service, caller, &mut request, LoginPhase::Pending)?;
                 reply(service, &request, response, None)
             }
             (ApiKey::SaslHandshake, false) => self.handshake(service, caller, request).await,

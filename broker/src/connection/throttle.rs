@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::messages::ApiKey;
 use ottla_env::net::SocketReader;
 use ottla_service::security::quotas::limits::QUOTA_WAIT_MAX;
 use ottla_service::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
 use ottla_service::stop::StopPhase;
 use ottla_service::{Caller, ClientChannel, Service};
+use ottla_wire::apis::ApiKey;
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
 use ottla_wire::limits::REQUEST_HEAD_BYTES;
 use ottla_wire::owned::OWNED_KEY;

@@ -94,7 +94,7 @@ impl Envelope {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::ApiKey;
+    use ottla_wire::apis::ApiKey;
 
     use super::*;
     use crate::testing::caller;

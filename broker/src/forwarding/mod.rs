@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
+    ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
     DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, ShareGroupDescribeResponse,
     ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
@@ -25,7 +25,7 @@ use ottla_service::{
     is_of_earlier_release,
 };
 use ottla_storage::budget::Reservation;
-use ottla_wire::apis::{Api, ApiKind};
+use ottla_wire::apis::{Api, ApiKey, ApiKind};
 use ottla_wire::codec::MessageCodec;
 use tokio::time::Instant;
 
@@ -106,12 +106,13 @@ impl Forwarder<'_> {
         let Some(mut memory) = self.service.groups(self.caller).reserve(0) else {
             return (self.unavailable(request), None);
         };
+        let codec = MessageCodec::response(self.api.key, self.version);
         let replies = stream::iter(A::split(request)).map(|part| self.one::<A>(part));
         let (mut replies, mut whole) = (replies.buffered(LOOKUPS_AT_ONCE), None::<A>);
         while let Some((mut refusal, reply)) = replies.next().await {
             let reply = reply.filter(|body| memory.try_grow(body.len()));
-            let response = reply.and_then(|mut body| A::decode(&mut body, self.version).ok());
-            let response = response.or_else(|| A::decode(&mut refusal, self.version).ok());
+            let response = reply.and_then(|mut body| codec.decode::<A>(&mut body).ok());
+            let response = response.or_else(|| codec.decode(&mut refusal).ok());
             let response = response.expect("a refusal is a valid response");
             match &mut whole {
                 Some(whole) => whole.append(response),

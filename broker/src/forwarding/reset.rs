@@ -4,11 +4,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, OffsetCommitResponse};
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::GroupError;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
-use ottla_wire::apis::Api;
+use ottla_wire::apis::{Api, ApiKey};
 use tokio::time::Instant;
 
 use super::Forwarder;

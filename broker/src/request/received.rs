@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
 use ottla_service::security::quotas::QuotaTicket;
 use ottla_service::{Caller, Service};
-use ottla_wire::apis::Api;
+use ottla_wire::apis::{Api, ApiKey};
 use ottla_wire::codec::MessageCodec;
 use ottla_wire::limits::ELEMENT_BYTES;
 use ottla_wire::request::{self, RequestHead};

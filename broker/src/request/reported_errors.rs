@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::messages::ApiKey;
 use ottla_model::{TopicId, varint};
 use ottla_service::client_errors::{
     ClientErrorKey, ClientErrors, ErrorClient, ErrorPersistence, ErrorResource,
 };
-use ottla_wire::apis::Api;
+use ottla_wire::apis::{Api, ApiKey};
 
 use super::ErrorCodes;
 use crate::{errors, limits};
@@ -104,6 +103,7 @@ fn persistence_of(code: i16) -> Option<ErrorPersistence> {
         Kafka::UnknownTopicOrPartition | Kafka::CorruptMessage => Some(ErrorPersistence::Refusal),
         // Clients probe for versions and protocols, and members outlive their epochs in every rebalance.
         Kafka::UnsupportedVersion
+        | Kafka::RebootstrapRequired
         | Kafka::GroupIdNotFound
         | Kafka::UnknownMemberId
         | Kafka::IllegalGeneration
@@ -127,6 +127,8 @@ pub(super) fn group_of(api: &Api, version: i16, body: &[u8]) -> ErrorResource {
         | ApiKey::OffsetDelete
         | ApiKey::ConsumerGroupHeartbeat
         | ApiKey::ShareGroupHeartbeat
+        | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupTopologyDescriptionUpdate
         | ApiKey::ShareFetch
         | ApiKey::ShareAcknowledge => true,
         ApiKey::OffsetFetch => version < GROUP_LIST_FROM,

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_test_kit::batch::{changed, of_values};
-use ottla_wire::apis::Api;
+use ottla_wire::apis::{Api, ApiKey};
 use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -15,7 +15,7 @@ use super::NOW;
 
 /// The key that decides the headers of an API, also of the private one.
 fn key_of(number: i16) -> ApiKey {
-    ApiKey::try_from(number).unwrap_or_else(|()| Api::find(number).unwrap().key)
+    Api::find(number).unwrap().key
 }
 
 /// A client without any wisdom: frames out, frames in.

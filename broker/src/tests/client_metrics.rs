@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     ListConfigResourcesRequest, PushTelemetryRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_wire::apis::ApiKey;
 use ottla_wire::otlp;
 
 use crate::testing::{Client, World};
@@ -73,8 +74,7 @@ async fn subscriptions_are_resources_with_configs() {
     assert_eq!(subscribe(&mut client, &[("interval.ms", "1")]).await, 42);
     assert_eq!(subscribe(&mut client, &[("match", "client_id=(")]).await, 40);
     assert_eq!(subscribe(&mut client, &[("retention.ms", "1")]).await, 42);
-    for version in super::versions::versions(kafka_protocol::messages::ApiKey::ListConfigResources)
-    {
+    for version in super::versions::versions(ApiKey::ListConfigResources) {
         let listed = client.call(version, &ListConfigResourcesRequest::default()).await;
         let names = listed.config_resources.iter();
         let names = names.filter(|one| one.resource_type == OF_CLIENT_METRICS);

@@ -53,7 +53,7 @@ async fn an_api_versions_of_an_unknown_version_is_answered_in_version_0() {
     assert_eq!(frame.split_to(4), 7i32.to_be_bytes()[..]);
     let response = ApiVersionsResponse::decode(&mut frame, 0).unwrap();
     assert_eq!(response.error_code, 35);
-    assert!(response.api_keys.iter().any(|api| api.api_key == 18 && api.max_version == 4));
+    assert!(response.api_keys.iter().any(|api| api.api_key == 18 && api.max_version == 5));
     // The connection stays open.
     client.call(0, &ApiVersionsRequest::default()).await;
 }

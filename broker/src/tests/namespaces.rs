@@ -34,7 +34,7 @@ fn allow_all(kind: ResourceType, name: &str, user: &str) -> AclBinding {
 }
 
 /// Creates a namespace whose users may do everything in it, with one user. Returns the operator within it.
-async fn namespace_with(service: &Service, namespace: &str, user: &str) -> Caller {
+pub(super) async fn namespace_with(service: &Service, namespace: &str, user: &str) -> Caller {
     service.create_namespace(&root(), namespace, BTreeMap::new()).await.unwrap();
     let visitor = service.enter_namespace(&root(), namespace).unwrap();
     let mechanism = ScramMechanism::Sha256;

@@ -8,8 +8,12 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use ottla_service::{ServiceError, ServiceErrorKind};
-use ottla_wire::apis::{APIS, Api};
+use ottla_wire::apis::{APIS, Api, ApiKey};
 use ottla_wire::codec::MessageCodec;
+use ottla_wire::messages::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
+    StreamsGroupTopologyDescriptionUpdateRequest, UnregisterControllerRequest,
+};
 
 use super::{create, fetch, fetched, metadata, name, produce};
 use crate::api;
@@ -170,6 +174,12 @@ async fn check_share_requests(probe: &mut Probe) {
     probe.check::<DeleteShareGroupOffsetsRequest>(|_, _| {}).await;
 }
 
+async fn check_streams_requests(probe: &mut Probe) {
+    probe.check::<StreamsGroupHeartbeatRequest>(|_, _| {}).await;
+    probe.check::<StreamsGroupDescribeRequest>(|r, _| r.group_ids.push(Default::default())).await;
+    probe.check::<StreamsGroupTopologyDescriptionUpdateRequest>(|_, _| {}).await;
+}
+
 async fn check_transactional_requests(probe: &mut Probe) {
     probe
         .check::<AddPartitionsToTxnRequest>(|r, version| {
@@ -222,6 +232,7 @@ async fn check_whole_requests(probe: &mut Probe) {
     probe.check::<UpdateFeaturesRequest>(|_, _| {}).await;
     probe.check::<DescribeClusterRequest>(|_, _| {}).await;
     probe.check::<UnregisterBrokerRequest>(|_, _| {}).await;
+    probe.check::<UnregisterControllerRequest>(|_, _| {}).await;
     probe.check::<ConsumerGroupHeartbeatRequest>(|_, _| {}).await;
     probe.check::<GetTelemetrySubscriptionsRequest>(|_, _| {}).await;
     probe.check::<PushTelemetryRequest>(|_, _| {}).await;
@@ -236,6 +247,7 @@ async fn every_version_of_every_api_can_be_refused_with_a_pause() {
     check_whole_requests(&mut probe).await;
     check_transactional_requests(&mut probe).await;
     check_share_requests(&mut probe).await;
+    check_streams_requests(&mut probe).await;
     assert_eq!(probe.checked, APIS.iter().map(|api| api.key as i16).collect());
 }
 

@@ -4,15 +4,24 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use ottla_wire::batch::{check, walk};
+use ottla_wire::codec::TOPIC_ID;
+use uuid::Uuid;
 
 use super::{create, fetch, name, produce, produced};
 use crate::testing::{Client, World, batch, batch_with};
 
 fn id() -> TransactionalId {
     TransactionalId(StrBytes::from_static_str("x"))
+}
+
+fn group() -> GroupId {
+    GroupId(StrBytes::from_static_str("g"))
 }
 
 fn init() -> InitProducerIdRequest {
@@ -61,6 +70,36 @@ impl Writer {
         let ended = self.client.call(5, &request).await;
         assert_eq!((ended.error_code, ended.producer_epoch), (0, epoch + 1));
         self.producer.1 += 1;
+    }
+
+    /// Commits offset 7 of partition 0 of these topics for group `g`. Returns the id and the error code of each.
+    async fn commit_offsets(
+        &mut self,
+        version: i16,
+        epoch: i32,
+        topics: &[Uuid],
+    ) -> Vec<(Uuid, i16)> {
+        let topic = |id: &Uuid| {
+            let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(7);
+            let id = (version >= 6).then(|| TOPIC_ID.with(id.as_u128().cast_signed()));
+            TxnOffsetCommitRequestTopic::default()
+                .with_name(name("t"))
+                .with_partitions(vec![partition])
+                .with_unknown_tagged_fields(id.into_iter().collect())
+        };
+        let request = TxnOffsetCommitRequest::default()
+            .with_transactional_id(id())
+            .with_group_id(group())
+            .with_producer_id(self.producer.0)
+            .with_producer_epoch(self.producer.1)
+            .with_member_id(StrBytes::from_static_str(if epoch < 0 { "" } else { "m" }))
+            .with_generation_id(epoch)
+            .with_topics(topics.iter().map(topic).collect());
+        let results = self.client.call(version, &request).await.topics.into_iter().map(|topic| {
+            let id = TOPIC_ID.get(&topic.unknown_tagged_fields).cast_unsigned();
+            (Uuid::from_u128(id), topic.partitions[0].error_code)
+        });
+        results.collect()
     }
 
     async fn read(&mut self, offset: i64) -> PartitionData {
@@ -156,6 +195,40 @@ async fn errors_have_the_codes_that_each_version_knows() {
     assert_eq!(codes(old.client.call(2, &add).await), [Kafka::ProducerFenced.code()]);
     let too_long = old.client.call(4, &init().with_transaction_timeout_ms(900_001)).await;
     assert_eq!(too_long.error_code, Kafka::InvalidTransactionTimeout.code());
+}
+
+#[tokio::test]
+async fn offsets_are_committed_by_topic_id_and_an_unknown_id_fails_alone() {
+    let world = World::start().await;
+    let mut writer = Writer::start(&world).await;
+    let known = create(&mut writer.client, "t").await.topics[0].topic_id;
+    let unknown = Uuid::from_u128(77);
+    let results = writer.commit_offsets(6, -1, &[known, unknown]).await;
+    assert_eq!(results, [(unknown, Kafka::UnknownTopicId.code()), (known, 0)]);
+    writer.end(true).await;
+    let request = OffsetFetchRequest::default().with_group_id(group()).with_topics(None);
+    let stored = writer.client.call(7, &request).await.topics.remove(0);
+    assert_eq!((stored.name, stored.partitions[0].committed_offset), (name("t"), 7));
+}
+
+#[tokio::test]
+async fn producers_get_the_errors_of_consumer_groups_from_version_6_on() {
+    let world = World::start().await;
+    let mut writer = Writer::start(&world).await;
+    let topics = [create(&mut writer.client, "t").await.topics[0].topic_id];
+    let illegal = Kafka::IllegalGeneration.code();
+    assert_eq!(writer.commit_offsets(5, 9, &topics).await[0].1, illegal);
+    assert_eq!(writer.commit_offsets(6, 9, &topics).await[0].1, Kafka::GroupIdNotFound.code());
+
+    let join = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group())
+        .with_member_id(StrBytes::from_static_str("m"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(vec![name("t")]))
+        .with_topic_partitions(Some(Vec::new()));
+    assert_eq!(writer.client.call(1, &join).await.error_code, 0);
+    assert_eq!(writer.commit_offsets(5, 9, &topics).await[0].1, illegal);
+    assert_eq!(writer.commit_offsets(6, 9, &topics).await[0].1, Kafka::StaleMemberEpoch.code());
 }
 
 #[tokio::test]

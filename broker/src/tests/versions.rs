@@ -18,7 +18,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
-use ottla_wire::apis::APIS;
+use ottla_wire::apis::{APIS, ApiKey};
 
 use super::{create, fetch, name, produced};
 use crate::testing::{World, batch};

@@ -24,13 +24,14 @@ mod session;
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse as RefusedFetch};
+use kafka_protocol::messages::{FetchRequest, FetchResponse as RefusedFetch};
 use ottla_model::TopicId;
 use ottla_service::{
     Caller, FetchOptions, FetchOutcome, LeaderEndpoint, NamedBy, NoResponseMemory, ResponseSizes,
     Service, ServiceError, ServiceErrorKind, Software, TopicKey, TopicRecords, WantedPartition,
 };
 use ottla_storage::read::IsolationLevel;
+use ottla_wire::apis::ApiKey;
 use ottla_wire::fetch_response::{FetchNode, FetchResponse, FetchTopic, PartitionResponse};
 
 use self::session::SessionFetch;

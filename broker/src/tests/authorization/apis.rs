@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
+use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 
@@ -14,8 +15,9 @@ use ottla_model::{AclBinding, NamespaceName, ResourceType};
 use ottla_service::security::audit::AUDITED;
 
 use ottla_test_kit::share::requests::{self, SessionRequests};
-use ottla_wire::apis::{APIS, Api};
+use ottla_wire::apis::{APIS, Api, ApiKey};
 use ottla_wire::codec::TOPIC_ID;
+use ottla_wire::messages::UnregisterControllerRequest;
 use uuid::Uuid;
 
 use super::groups::commit_as_admin;
@@ -38,7 +40,7 @@ const MISSING: &str = "missing";
 const PREFIX: &str = "zq7";
 
 /// A right, with the code of its denial.
-type NeededRight = (AclBinding, i16);
+pub(super) type NeededRight = (AclBinding, i16);
 type RightOf = fn(AclOperation) -> NeededRight;
 
 /// The subject of a request.
@@ -50,8 +52,8 @@ pub(super) struct Subject {
 }
 
 impl Subject {
-    fn id_from_version_10(self) -> Option<(i32, bytes::Bytes)> {
-        (self.version >= 10).then(|| TOPIC_ID.with(self.id.as_u128().cast_signed()))
+    fn id_from(self, version: i16) -> Option<(i32, Bytes)> {
+        (self.version >= version).then(|| TOPIC_ID.with(self.id.as_u128().cast_signed()))
     }
 }
 
@@ -68,7 +70,7 @@ pub(super) struct RightsProbe {
 
 impl RightsProbe {
     /// `needs` has each right of the request. The API counts as checked if they are those of its row in the table.
-    async fn check<Q>(&mut self, needs: &[NeededRight], fill: impl Fn(&mut Q, Subject))
+    pub async fn check<Q>(&mut self, needs: &[NeededRight], fill: impl Fn(&mut Q, Subject))
     where
         Q: Request<Response: ErrorCodes + Debug> + Default,
     {
@@ -99,6 +101,8 @@ impl RightsProbe {
             for subject in [present, missing] {
                 let response = guarded.client.call(version, &request(subject)).await;
                 let response = format!("{response:?}").replace(&subject.id.to_string(), "ID");
+                let as_field = format!("{:?}", Bytes::copy_from_slice(subject.id.as_bytes()));
+                let response = response.replace(&as_field, "ID");
                 shown.push(response.replace(subject.name, "NAME"));
             }
             assert!(!shown[0].contains(PREFIX), "{case}: {}", shown[0]);
@@ -142,11 +146,11 @@ fn all_but(right: &AclBinding) -> Vec<AclBinding> {
     acls
 }
 
-fn topic(operation: AclOperation) -> NeededRight {
+pub(super) fn topic(operation: AclOperation) -> NeededRight {
     (on_topic(PRESENT, operation), TOPIC_DENIED)
 }
 
-fn group(operation: AclOperation) -> NeededRight {
+pub(super) fn group(operation: AclOperation) -> NeededRight {
     (on_group(PRESENT, operation), GROUP_DENIED)
 }
 
@@ -213,6 +217,7 @@ async fn check_transactions(probe: &mut RightsProbe) {
         (r.transactional_id, r.group_id) = (text(s.name), text(s.name));
         let named = add(&mut r.topics);
         named.name = text(s.name);
+        named.unknown_tagged_fields.extend(s.id_from(6));
         add(&mut named.partitions);
     };
     probe.check(&[id(Write), group(Read), topic(Read)], fill).await;
@@ -320,7 +325,7 @@ async fn check_offsets(probe: &mut RightsProbe) {
         r.group_id = text(s.name);
         let named = add(&mut r.topics);
         named.name = text(s.name);
-        named.unknown_tagged_fields.extend(s.id_from_version_10());
+        named.unknown_tagged_fields.extend(s.id_from(10));
         add(&mut named.partitions);
     };
     probe.check(&[group(Read), topic(Read)], fill).await;
@@ -333,7 +338,7 @@ async fn check_offsets(probe: &mut RightsProbe) {
             let group = add(&mut r.groups);
             group.group_id = text(s.name);
             let named = add(group.topics.insert(Vec::new()));
-            named.unknown_tagged_fields.extend(s.id_from_version_10());
+            named.unknown_tagged_fields.extend(s.id_from(10));
             (named.name, named.partition_indexes) = (text(s.name), vec![0]);
         }
     };
@@ -419,6 +424,7 @@ async fn check_cluster(probe: &mut RightsProbe) {
     probe.check(&[cluster(Alter)], |_: &mut UpdateFeaturesRequest, _| {}).await;
     let fill = |r: &mut UnregisterBrokerRequest, _| r.broker_id = BrokerId(99);
     probe.check(&[cluster(Alter)], fill).await;
+    probe.check(&[cluster(Alter)], |_: &mut UnregisterControllerRequest, _| {}).await;
     probe.check(&[], |_: &mut DescribeClusterRequest, _| {}).await;
     probe.check(&[], |_: &mut PushTelemetryRequest, _| {}).await;
 }
@@ -457,6 +463,7 @@ pub(super) async fn check_all(guarded: GuardedWorld, neighbour: Option<Neighbour
         assert_eq!(probe.guarded.topic_names().await, [""; 0], "a denied request created a topic");
     }
     check_share_groups(&mut probe).await;
+    super::streams_apis::check_streams_groups(&mut probe).await;
     probe
 }
 

@@ -6,6 +6,7 @@ mod groups;
 mod neighbours;
 mod owned;
 mod records;
+mod streams_apis;
 mod tenants;
 mod topics;
 

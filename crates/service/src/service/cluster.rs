@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::{AclOperation, Caller, Service};
 use crate::limits;
+use crate::routing::placement::balanced::is_virtual;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 impl Service {
@@ -46,6 +47,39 @@ impl Service {
         };
         entry.finish(&done);
         done.map_err(ServiceError::from)
+    }
+
+    /// Checks, for a caller that may change the cluster, that no member of the quorum has this id.
+    pub async fn check_controller_has_left(
+        &self,
+        caller: &Caller,
+        id: BrokerId,
+    ) -> Result<(), ServiceError> {
+        self.access(caller).cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
+        let context = &self.context;
+        let deadline = Some(Instant::now() + limits::CHANGE_WAIT_MAX);
+        let quorum = retry(&context.random, deadline, || context.control.quorum()).await?;
+        if quorum.members.iter().any(|member| member.node == Some(id)) {
+            let message = format!(
+                "controller {id} is a member of the quorum: remove it with `ottla quorum remove`, which leaves nothing to unregister"
+            );
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
+        }
+        Ok(())
+    }
+
+    /// Whether a client that expects this cluster and this broker has stale metadata.
+    ///
+    /// Any broker serves any partition, and an address may lead to several. So every id that Metadata can show passes,
+    /// also a spare or virtual one. A client that has started again is therefore never refused for the same id.
+    pub fn is_misdirected(&self, caller: &Caller, cluster: &str, broker: BrokerId) -> bool {
+        let has_it =
+            |brokers: &[BrokerInfo]| brokers.iter().any(|known| known.author.broker == broker);
+        let is_known = broker == self.options().node_id
+            || is_virtual(broker)
+            || has_it(&self.context.view.brokers())
+            || has_it(self.placement(&caller.listener).brokers());
+        !is_known || self.cluster_id_for(caller).to_string() != cluster
     }
 
     /// Confirms levels of features. They follow from the cluster's feature level, so `check` accepts only the present
