@@ -106,6 +106,8 @@ pub enum ServiceErrorKind {
     TopicSubscribed,
     /// No assignor has the name.
     UnsupportedAssignor,
+    /// The topology of a Streams application breaks a rule.
+    InvalidTopology,
     /// The member has no share session here. It opens one.
     ShareSessionNotFound,
     /// The request is not the next one of its share session. The member opens a new one.

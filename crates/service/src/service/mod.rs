@@ -33,7 +33,7 @@
 //! | `namespaces`, `namespace_documents` | creates, enters, describes and deletes namespaces; their schemas and tables |
 //! | `aliases` | second names of topics |
 //! | `acls` | lists, creates and deletes ACLs |
-//! | `groups` | members of groups, and committed offsets |
+//! | `groups` | members of groups, committed offsets, and the internal topics of Streams groups |
 //! | `forwarding` | requests for the coordinators on other brokers |
 //! | `share` | share groups: records, start offsets and dead letters |
 //! | `transactions` | begins, ends, lists and describes transactions |
@@ -200,7 +200,7 @@ pub struct Service {
     offered: Option<Services>,
     earlier_releases: &'static dyn EarlierReleases,
     fence: Arc<RequestFence>,
-    commits: Arc<groups::RecentCommits>,
+    recent: Arc<groups::RecentGroupRequests>,
 
     schema_validator: Arc<OnceLock<Weak<dyn SchemaValidator>>>,
 }
@@ -231,7 +231,7 @@ impl Service {
             offered: zone.map(|member| member.services.clone()),
             earlier_releases,
             fence: Arc::new(fence),
-            commits: Arc::default(),
+            recent: Arc::default(),
 
             schema_validator: Arc::default(),
         }

@@ -21,7 +21,7 @@ use crate::options::LISTENER_DEFAULT;
 /// A group after its last rebalance, with the topics that the caller may describe.
 #[derive(Clone, Debug)]
 pub struct GroupOverview {
-    /// `classic`, `consumer` or `share`.
+    /// `classic`, `consumer`, `share` or `streams`.
     pub protocol: &'static str,
     /// In the order of their ids.
     pub members: Vec<MemberOverview>,
@@ -40,7 +40,7 @@ pub struct GroupOverview {
 pub struct MemberOverview {
     /// Its stored form.
     pub member: GroupMember,
-    /// Its partitions by topic.
+    /// Its partitions by topic. In a Streams group, these are the inputs of its active tasks.
     pub assignment: BTreeMap<String, Vec<i32>>,
 }
 
@@ -133,7 +133,7 @@ impl Service {
         }
         let is_shared = stored.kind == GroupKind::Share;
         let deliveries = if is_shared { self.share_progress(&group).await? } else { Vec::new() };
-        let are_consumers = is_shared
+        let are_consumers = stored.kind != GroupKind::Classic
             || stored.metadata.as_ref().is_some_and(|one| &*one.protocol_type == CONSUMER);
         let members =
             stored.metadata.into_iter().flat_map(|metadata| metadata.members).map(|member| {
@@ -181,7 +181,7 @@ fn assignment_of(
                 add(TopicKey::Name(&name), &indexes);
             }
         }
-        GroupKind::Consumer | GroupKind::Share => {
+        GroupKind::Consumer | GroupKind::Share | GroupKind::Streams => {
             for partition in ConsumerAssignment::decode(&member.assignment).ok()?.assigned {
                 add(TopicKey::Id(partition.topic), &[partition.index.0]);
             }

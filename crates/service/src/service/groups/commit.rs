@@ -121,7 +121,7 @@ impl GroupService<'_> {
         let is_candidate =
             author.generation < 0 && author.transaction.is_none() && self.access().is_audited();
         let service = self.service.filter(|_| is_candidate);
-        if !service.is_some_and(|service| service.commits.is_notable(self.caller(), group)) {
+        if !service.is_some_and(|service| service.recent.commits.is_notable(self.caller(), group)) {
             return AuditEntry::disabled();
         }
         let listed = checked.iter().map(|topic| {

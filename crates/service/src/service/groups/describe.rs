@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt as _, stream};
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::streams::StreamsGroupDescription;
 use ottla_groups::{ConsumerGroupDescription, GroupDescription, GroupError};
 use ottla_model::{BrokerId, ClientName, GroupId};
 use ottla_storage::budget::Reservation;
@@ -38,6 +39,22 @@ impl GroupService<'_> {
                 .describe_consumers((&group, kind), &mut memory, deadline)
                 .await?;
             self.authorize_assigned(&description)?;
+            Ok((description, memory))
+        };
+        self.describe_each(groups, describe).await
+    }
+
+    /// Describes Streams groups, each if the caller may describe all topics of its topology.
+    pub async fn describe_streams(
+        self,
+        groups: Vec<ClientName>,
+    ) -> Descriptions<StreamsGroupDescription> {
+        let level = self.require_streams_level().await;
+        let describe = move |group: GroupId, mut memory: Reservation, deadline: Instant| async move {
+            level?;
+            let description =
+                self.coordinator().describe_streams(&group, &mut memory, deadline).await?;
+            self.authorize_topology(&description.topology)?;
             Ok((description, memory))
         };
         self.describe_each(groups, describe).await

@@ -4,16 +4,17 @@
 
 mod commit;
 mod describe;
+mod internal_topics;
 mod read_offsets;
 mod recent_commits;
 mod reset;
+mod streams;
 mod summary;
 
 pub use commit::{CommitAuthor, CommitTransaction};
 pub use read_offsets::{
     GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
 };
-pub(super) use recent_commits::RecentCommits;
 pub use summary::ConsumerGroupSummary;
 
 use std::borrow::Cow;
@@ -37,6 +38,13 @@ use super::forwarding::CallerRelay;
 use super::resolver::{AclOperation, Resolver};
 use super::{Access, Caller, Service, ServiceErrorKind, TopicKey};
 use crate::context::Context;
+
+/// The requests about groups that a broker remembers for some seconds.
+#[derive(Default)]
+pub(super) struct RecentGroupRequests {
+    commits: recent_commits::RecentCommits,
+    creations: internal_topics::CreationAttempts,
+}
 
 /// The operations on groups, on behalf of one caller.
 #[derive(Clone, Copy)]

@@ -22,9 +22,9 @@ const REMEMBERED_MAX: usize = 10_000;
 /// The beginnings of the default client ids of Java's admin client and of `ottla`.
 const ADMIN_CLIENTS: [&str; 2] = ["adminclient", "ottla"];
 
-/// See the module.
+/// The last commit of each connection and group.
 #[derive(Default)]
-pub(in crate::service) struct RecentCommits(Mutex<LastCommitTimes>);
+pub(super) struct RecentCommits(Mutex<LastCommitTimes>);
 
 #[derive(Default)]
 struct LastCommitTimes {

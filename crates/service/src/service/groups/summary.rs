@@ -26,7 +26,8 @@ pub struct ConsumerGroupSummary {
     pub coordinator: Option<BrokerId>,
 }
 
-/// Whether a classic group is one of consumers, and not of Connect's workers or the like.
+/// Whether a classic group is one of consumers, and not of Connect's workers or the like. As in Kafka, a Streams
+/// group is none.
 fn is_of_consumers(protocol_type: &str) -> bool {
     matches!(protocol_type, "" | "consumer")
 }
