@@ -1,7 +1,7 @@
 //! DescribeGroups (key 15), versions 0–6: the state and the members of groups.
 //!
 //! Only a group's coordinator answers. A group that does not exist is "Dead", without an error before
-//! version 6, and so is a consumer group (KIP-848).
+//! version 6, and so is a consumer, share or Streams group.
 //!
 //! The protocol and the members' metadata are shown while the group is stable; during a rebalance
 //! members may disagree on them.
@@ -15,13 +15,14 @@
 //! Source: `DescribeGroupsRequest.json`, `GroupMetadataManager.describeGroups`.
 
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
-use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeGroupsResponse};
+use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use ottla_format::command::GroupMember;
 use ottla_groups::classic::ClassicGroupState;
 use ottla_groups::{GroupDescription, GroupError};
 use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};

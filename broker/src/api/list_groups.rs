@@ -3,7 +3,7 @@
 //! - 1: throttle time
 //! - 3: flexible
 //! - 4: states, and a filter by them (KIP-518)
-//! - 5: types, and a filter by them (KIP-848): classic, consumer, share
+//! - 5: types, and a filter by them (KIP-848): classic, consumer, share, streams
 //!
 //! Filters ignore case. An unknown name in a filter matches no group.
 //!
@@ -12,11 +12,12 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::list_groups_response::ListedGroup as KafkaListedGroup;
-use kafka_protocol::messages::{ApiKey, GroupId, ListGroupsRequest, ListGroupsResponse};
+use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::ListedGroup;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
+use ottla_wire::apis::ApiKey;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -93,7 +94,9 @@ pub(crate) async fn respond(
 
 /// The names in a filter, in lower case. A request may have very many, and every group is compared with them.
 fn filter(names: &[StrBytes]) -> BTreeSet<String> {
-    names.iter().map(|name| name.trim().to_ascii_lowercase()).collect()
+    let names = names.iter().map(|name| name.trim().to_ascii_lowercase());
+    // Kafka's filter spells this state of Streams groups differently from its responses.
+    names.map(|name| if name == "not_ready" { "notready".to_owned() } else { name }).collect()
 }
 
 /// Whether a name is in a filter. An empty one lets all pass.
