@@ -18,7 +18,7 @@ pub(super) const PRESENT: i8 = 1;
 pub(super) const ABSENT: i8 = -1;
 
 /// A type that a field can have.
-pub(crate) trait WireValue: Sized {
+pub(crate) trait MessageField: Sized {
     const TYPE: FieldType;
 
     fn put(&self, out: &mut ByteSink<'_>, version: i16);
@@ -28,7 +28,7 @@ pub(crate) trait WireValue: Sized {
 
 macro_rules! numbers {
     ($($number:ty),+) => {$(
-        impl WireValue for $number {
+        impl MessageField for $number {
             const TYPE: FieldType = FieldType::Fixed(size_of::<Self>());
 
             fn put(&self, out: &mut ByteSink<'_>, _: i16) {
@@ -46,7 +46,7 @@ macro_rules! numbers {
 
 numbers!(i8, i16, u16, i32, i64);
 
-impl WireValue for bool {
+impl MessageField for bool {
     const TYPE: FieldType = i8::TYPE;
 
     fn put(&self, out: &mut ByteSink<'_>, version: i16) {
@@ -58,7 +58,7 @@ impl WireValue for bool {
     }
 }
 
-impl WireValue for StrBytes {
+impl MessageField for StrBytes {
     const TYPE: FieldType = FieldType::Text;
 
     fn put(&self, out: &mut ByteSink<'_>, _: i16) {
@@ -67,11 +67,11 @@ impl WireValue for StrBytes {
     }
 
     fn take(input: &mut impl Buf, version: i16) -> Result<Self> {
-        <Option<Self> as WireValue>::take(input, version)?.context("a required string is null")
+        <Option<Self> as MessageField>::take(input, version)?.context("a required string is null")
     }
 }
 
-impl WireValue for Option<StrBytes> {
+impl MessageField for Option<StrBytes> {
     const TYPE: FieldType = FieldType::Text;
 
     fn put(&self, out: &mut ByteSink<'_>, version: i16) {
@@ -87,7 +87,7 @@ impl WireValue for Option<StrBytes> {
     }
 }
 
-impl<T: WireValue> WireValue for Vec<T> {
+impl<T: MessageField> MessageField for Vec<T> {
     const TYPE: FieldType = match T::TYPE {
         FieldType::Fixed(bytes) => FieldType::FixedList(bytes),
         FieldType::Text => FieldType::TextList,
@@ -101,11 +101,11 @@ impl<T: WireValue> WireValue for Vec<T> {
     }
 
     fn take(input: &mut impl Buf, version: i16) -> Result<Self> {
-        <Option<Self> as WireValue>::take(input, version)?.context("a required list is null")
+        <Option<Self> as MessageField>::take(input, version)?.context("a required list is null")
     }
 }
 
-impl<T: WireValue> WireValue for Option<Vec<T>> {
+impl<T: MessageField> MessageField for Option<Vec<T>> {
     const TYPE: FieldType = Vec::<T>::TYPE;
 
     fn put(&self, out: &mut ByteSink<'_>, version: i16) {
@@ -167,7 +167,7 @@ macro_rules! structures {
         }
 
         const _: () = {
-            use $crate::messages::declare::{ABSENT, ByteSink, PRESENT, WireValue, skip_tagged_fields};
+            use $crate::messages::declare::{ABSENT, ByteSink, PRESENT, MessageField, skip_tagged_fields};
             use $crate::shape::{Field, FieldType, Shape};
 
             impl $name {
@@ -181,7 +181,7 @@ macro_rules! structures {
                 }
             }
 
-            impl WireValue for $name {
+            impl MessageField for $name {
                 const TYPE: FieldType = FieldType::Inner(&Self::SHAPE);
 
                 fn put(&self, out: &mut ByteSink<'_>, version: i16) {
@@ -195,14 +195,14 @@ macro_rules! structures {
                 fn take(input: &mut impl bytes::Buf, version: i16) -> anyhow::Result<Self> {
                     let mut structure = Self::default();
                     $(if <$type>::TYPE.always()$(.$bound($version))?.is_in(version) {
-                        structure.$field = WireValue::take(input, version)?;
+                        structure.$field = MessageField::take(input, version)?;
                     })+
                     skip_tagged_fields(input)?;
                     Ok(structure)
                 }
             }
 
-            impl WireValue for Option<$name> {
+            impl MessageField for Option<$name> {
                 const TYPE: FieldType = FieldType::OptionalInner(&$name::SHAPE);
 
                 fn put(&self, out: &mut ByteSink<'_>, version: i16) {
@@ -211,8 +211,8 @@ macro_rules! structures {
                 }
 
                 fn take(input: &mut impl bytes::Buf, version: i16) -> anyhow::Result<Self> {
-                    let is_present = <i8 as WireValue>::take(input, version)? == PRESENT;
-                    is_present.then(|| WireValue::take(input, version)).transpose()
+                    let is_present = <i8 as MessageField>::take(input, version)? == PRESENT;
+                    is_present.then(|| MessageField::take(input, version)).transpose()
                 }
             }
         };
@@ -242,7 +242,7 @@ macro_rules! api_messages {
             use kafka_protocol::protocol::{
                 Decodable, Encodable, HeaderVersion, Message, VersionRange,
             };
-            use $crate::messages::declare::WireValue;
+            use $crate::messages::declare::MessageField;
 
             impl Message for $message {
                 const VERSIONS: VersionRange = VersionRange { min: $min, max: $max };
@@ -270,7 +270,7 @@ macro_rules! api_messages {
 
             impl Decodable for $message {
                 fn decode<B: ByteBuf>(input: &mut B, version: i16) -> anyhow::Result<Self> {
-                    WireValue::take(input, version)
+                    MessageField::take(input, version)
                 }
             }
         };

@@ -58,9 +58,9 @@ structures! {
         subtopology_id: StrBytes,
         source_topics: Vec<StrBytes>,
         source_topic_regex: Vec<StrBytes>,
-        state_changelog_topics: Vec<WireTopicInfo>,
+        state_changelog_topics: Vec<WireInternalTopic>,
         repartition_sink_topics: Vec<StrBytes>,
-        repartition_source_topics: Vec<WireTopicInfo>,
+        repartition_source_topics: Vec<WireInternalTopic>,
         copartition_groups: Vec<WireCopartitionGroup>,
     }
 
@@ -72,7 +72,7 @@ structures! {
     }
 
     /// An internal topic. A number of 0 leaves the choice to the broker.
-    struct WireTopicInfo {
+    struct WireInternalTopic {
         name: StrBytes,
         partitions: i32,
         replication_factor: i16,
@@ -183,8 +183,8 @@ structures! {
         subtopology_id: StrBytes,
         source_topics: Vec<StrBytes>,
         repartition_sink_topics: Vec<StrBytes>,
-        state_changelog_topics: Vec<WireTopicInfo>,
-        repartition_source_topics: Vec<WireTopicInfo>,
+        state_changelog_topics: Vec<WireInternalTopic>,
+        repartition_source_topics: Vec<WireInternalTopic>,
     }
 
     /// A member of a described group.
