@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use ottla_format::codec::{self, ByteReader};
 use ottla_format::command::{
     CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced,
     GroupKind, GroupMetadata, PutGroup, TakeGroup, TransactionRefusal,
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::OFFSET_METADATA_BYTES_MAX;
-use ottla_format::wire_value::{TypedRequest, wire_struct};
+use ottla_format::wire_value::{TypedRequest, WireValue, wire_struct};
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
 
 use crate::query::results;
@@ -33,7 +34,27 @@ pub struct GroupState {
     pub offsets: BTreeMap<PartitionId, CommittedOffset>,
 }
 
-wire_struct!(GroupState { kind, metadata, offsets });
+/// `kind · option metadata · offsets · [application bytes]`, the last only with the metadata of a Streams group
+impl WireValue for GroupState {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.kind.put(out);
+        self.metadata.put(out);
+        self.offsets.put(out);
+        if let (GroupKind::Streams, Some(metadata)) = (self.kind, &self.metadata) {
+            WireValue::put(&metadata.application, out);
+        }
+    }
+
+    fn read(r: &mut ByteReader<'_>, _: &'static str) -> codec::Result<Self> {
+        let kind = GroupKind::read(r, "kind")?;
+        let mut metadata = Option::<GroupMetadata>::read(r, "metadata")?;
+        let offsets = WireValue::read(r, "offsets")?;
+        if let (GroupKind::Streams, Some(metadata)) = (kind, &mut metadata) {
+            metadata.application = WireValue::read(r, "application")?;
+        }
+        Ok(Self { kind, metadata, offsets })
+    }
+}
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]

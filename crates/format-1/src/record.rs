@@ -288,6 +288,7 @@ pub fn read_group_metadata(r: &mut ByteReader<'_>) -> Result<GroupMetadata> {
         protocol: read_optional_text(r, "protocol")?,
         leader: read_optional_text(r, "group leader")?,
         members: read_list(r, read_member)?,
+        application: Vec::new().into(),
     })
 }
 

@@ -39,7 +39,7 @@
 //! | 12 | clusters with transactions |
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
-//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, have namespaces and aliases, and let transactional ids own documents |
+//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, have namespaces, aliases and Streams groups, and let transactional ids own documents |
 //!
 //! # Additions
 //!
@@ -111,6 +111,9 @@ pub const DOCUMENTS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// From this level on, the state has namespaces and aliases.
 pub const NAMESPACES_FROM: FeatureLevel = FeatureLevel(15);
+
+/// From this level on, Kafka Streams applications can form Streams groups.
+pub const STREAMS_GROUPS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// From this level on, links can mirror topics.
 pub const MIRRORS_FROM: FeatureLevel = FeatureLevel(15);

@@ -22,12 +22,16 @@ pub enum GroupKind {
     Consumer,
     /// ShareGroupHeartbeat: members share partitions (KIP-932). They are stored like those of a consumer group.
     Share,
+    /// StreamsGroupHeartbeat: the coordinator assigns the tasks of an application (KIP-1071). A member's assignment is a
+    /// [`ConsumerAssignment`](super::ConsumerAssignment) with the partitions that its active tasks read.
+    Streams,
 }
 
 wire_enum!(GroupKind, "group kind", {
     1 Classic,
     2 Consumer,
     3 Share,
+    4 Streams,
 });
 
 impl GroupKind {
@@ -37,6 +41,7 @@ impl GroupKind {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
             Self::Share => "share",
+            Self::Streams => "streams",
         }
     }
 }
@@ -54,9 +59,13 @@ pub struct GroupMetadata {
     pub leader: Option<Arc<str>>,
     /// In order of member id.
     pub members: Vec<GroupMember>,
+    /// The topology of a Streams group, which outlasts its members; opaque. No other kind of group stores or sends it.
+    pub application: Bytes,
 }
 
-wire_struct!(GroupMetadata { generation, protocol_type, protocol, leader, members });
+wire_struct!(GroupMetadata {
+    generation, protocol_type, protocol, leader, members; application: Bytes::new()
+});
 
 /// One member of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +100,8 @@ wire_struct!(GroupMember {
 });
 
 pub(super) fn check_group_metadata(metadata: &GroupMetadata) -> TextCheck {
-    let GroupMetadata { generation: _, protocol_type, protocol, leader, members } = metadata;
+    let GroupMetadata { generation: _, protocol_type, protocol, leader, members, application: _ } =
+        metadata;
     check_group_text("the protocol type", protocol_type)?;
     check_group_text("the protocol", protocol.as_deref().unwrap_or_default())?;
     check_group_text("the leader's member id", leader.as_deref().unwrap_or_default())?;
@@ -118,13 +128,15 @@ const PROTOCOL_BYTES_MIN: usize = 2;
 const CLASSIC: u8 = 1;
 const CONSUMER: u8 = 2;
 const SHARE: u8 = 3;
+const STREAMS: u8 = 4;
 
-/// Appends a group's kind: 1 for a classic one, 2 for a consumer group, 3 for a share group.
+/// Appends a group's kind: 1 for a classic one, 2 for a consumer group, 3 for a share group, 4 for a Streams group.
 pub(crate) fn put_group_kind(out: &mut Vec<u8>, kind: GroupKind) {
     out.push(match kind {
         GroupKind::Classic => CLASSIC,
         GroupKind::Consumer => CONSUMER,
         GroupKind::Share => SHARE,
+        GroupKind::Streams => STREAMS,
     });
 }
 
@@ -133,6 +145,7 @@ pub(crate) fn read_group_kind(r: &mut ByteReader<'_>) -> Result<GroupKind> {
         CLASSIC => Ok(GroupKind::Classic),
         CONSUMER => Ok(GroupKind::Consumer),
         SHARE => Ok(GroupKind::Share),
+        STREAMS => Ok(GroupKind::Streams),
         other => Err(DecodeError::Invalid { what: "group kind", value: i128::from(other) }),
     }
 }
@@ -141,12 +154,12 @@ pub(crate) fn read_group_kind(r: &mut ByteReader<'_>) -> Result<GroupKind> {
 ///
 /// ```text
 /// generation zigzag · protocol type text · option protocol text · option leader text
-/// · list of member
+/// · list of member · [application bytes], the last only of a Streams group
 /// member    id text · option instance text · client id text · client host text
 ///           · session timeout zigzag · rebalance timeout zigzag
 ///           · list of (protocol text · metadata bytes) · assignment bytes
 /// ```
-pub(crate) fn put_group_metadata(out: &mut Vec<u8>, group: &GroupMetadata) {
+pub(crate) fn put_group_metadata(out: &mut Vec<u8>, kind: GroupKind, group: &GroupMetadata) {
     put_zigzag(out, i64::from(group.generation));
     put_text(out, &group.protocol_type);
     put_optional_text(out, group.protocol.as_deref());
@@ -166,9 +179,15 @@ pub(crate) fn put_group_metadata(out: &mut Vec<u8>, group: &GroupMetadata) {
         }
         put_bytes(out, &member.assignment);
     }
+    if kind == GroupKind::Streams {
+        put_bytes(out, &group.application);
+    }
 }
 
-pub(crate) fn read_group_metadata(r: &mut ByteReader<'_>) -> Result<GroupMetadata> {
+pub(crate) fn read_group_metadata(
+    r: &mut ByteReader<'_>,
+    kind: GroupKind,
+) -> Result<GroupMetadata> {
     let generation = r.narrow_zigzag("generation")?;
     let protocol_type = r.text("protocol type")?.into();
     let protocol = read_optional_text(r, "protocol")?;
@@ -180,7 +199,11 @@ pub(crate) fn read_group_metadata(r: &mut ByteReader<'_>) -> Result<GroupMetadat
     for _ in 0..count {
         members.push(read_group_member(r)?);
     }
-    Ok(GroupMetadata { generation, protocol_type, protocol, leader, members })
+    let application = match kind {
+        GroupKind::Streams => Bytes::copy_from_slice(r.bytes("application")?),
+        GroupKind::Classic | GroupKind::Consumer | GroupKind::Share => Bytes::new(),
+    };
+    Ok(GroupMetadata { generation, protocol_type, protocol, leader, members, application })
 }
 
 fn read_group_member(r: &mut ByteReader<'_>) -> Result<GroupMember> {

@@ -25,6 +25,9 @@ const CONSUMERS_VERSION: u8 = 3;
 /// The version of PutGroup with share groups.
 const SHARE_VERSION: u8 = 4;
 
+/// The version of PutGroup with Streams groups.
+const STREAMS_VERSION: u8 = 5;
+
 /// See [`CommandBody::CommitOffsets`](super::CommandBody::CommitOffsets).
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommitOffsets {
@@ -141,6 +144,7 @@ impl CommandField for PutGroup {
             GroupKind::Classic => 1 + u8::from(self.fence.is_some()),
             GroupKind::Consumer => CONSUMERS_VERSION,
             GroupKind::Share => SHARE_VERSION,
+            GroupKind::Streams => STREAMS_VERSION,
         }
     }
 
@@ -148,7 +152,7 @@ impl CommandField for PutGroup {
         self.author.encode(out);
         self.group.encode(out);
         put_group_kind(out, self.kind);
-        put_group_metadata(out, &self.metadata);
+        put_group_metadata(out, self.kind, &self.metadata);
         put_fence(out, self.fence);
     }
 
@@ -159,9 +163,10 @@ impl CommandField for PutGroup {
             GroupKind::Classic => version.min(2),
             GroupKind::Consumer => CONSUMERS_VERSION,
             GroupKind::Share => SHARE_VERSION,
+            GroupKind::Streams => STREAMS_VERSION,
         };
         check_lowest(version, lowest)?;
-        let metadata = read_group_metadata(r)?;
+        let metadata = read_group_metadata(r, kind)?;
         Ok(Self { author, group, kind, metadata, fence: read_fence(r, version)? })
     }
 

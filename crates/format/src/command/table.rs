@@ -77,7 +77,7 @@ commands! {
     10 CommitOffsets(commit: CommitOffsets) as commit_offsets -> OffsetsCommitted, levels [1, 2];
 
     /// Replaces a group's durable metadata.
-    11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5, 14];
+    11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5, 14, 15];
 
     /// Advances replicated time and expires producers without a batch for a day; from feature level 8
     /// on, for two days. Their number is bounded, as with [`CommandBody::ExpireProducers`].

@@ -89,6 +89,7 @@ impl StoredValue for GroupEntry {
             (None, GroupKind::Classic) => 1,
             (None, GroupKind::Consumer) => 2,
             (None, GroupKind::Share) => 4,
+            (None, GroupKind::Streams) => 5,
             (Some(_), _) => 3,
         }
     }
@@ -102,7 +103,7 @@ impl StoredValue for GroupEntry {
         }
         put_flag(out, self.metadata.is_some());
         if let Some(metadata) = &self.metadata {
-            put_group_metadata(out, metadata);
+            put_group_metadata(out, self.kind, metadata);
         }
         if let Some(at) = self.written_at {
             put_zigzag(out, at.0);
@@ -115,7 +116,8 @@ impl StoredValue for GroupEntry {
         let is_idle = r.flag("idle group")?;
         let idle_since = if is_idle { Some(TimestampMs(r.zigzag("idle since")?)) } else { None };
         let has_metadata = r.flag("group metadata")?;
-        let metadata = if has_metadata { Some(Arc::new(read_group_metadata(r)?)) } else { None };
+        let metadata =
+            if has_metadata { Some(Arc::new(read_group_metadata(r, kind)?)) } else { None };
         let written_at =
             if version != 3 { None } else { Some(TimestampMs(r.zigzag("time of metadata")?)) };
         Ok(Self { id, kind, idle_since, metadata, written_at })

@@ -124,7 +124,7 @@ records! {
         => ObjectOutcome, "the outcome of an object", levels [1, 7, 12];
 
     /// A group.
-    9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5, 9, 14];
+    9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5, 9, 14, 15];
 
     /// A group's offset in a partition.
     10 GroupOffset(group: GroupNumber, partition: PartitionId)

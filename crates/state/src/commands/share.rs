@@ -151,6 +151,7 @@ impl State {
             protocol: None,
             leader: None,
             members: Vec::new(),
+            application: bytes::Bytes::new(),
         };
         self.groups
             .put(&PutGroup { author, group: id.clone(), kind, metadata, fence }, &mut self.tracker);

@@ -30,6 +30,7 @@ pub(super) fn metadata(members: usize) -> GroupMetadata {
         protocol: None,
         leader: None,
         members: (0..members).map(member).collect(),
+        application: bytes::Bytes::new(),
     }
 }
 

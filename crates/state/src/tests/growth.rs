@@ -67,12 +67,14 @@ fn members_that_have_committed_nothing_start_at_zero() {
             member.protocols = vec![("range".into(), subscription.into())];
         });
     }
-    put(&mut fixture, "consumer", GroupKind::Consumer, |member| {
-        let assigned = [partition(5, 0)].into();
-        member.assignment = ConsumerAssignment { assigned, ..Default::default() }.encode();
-    });
+    for kind in [GroupKind::Consumer, GroupKind::Streams] {
+        put(&mut fixture, kind.name(), kind, |member| {
+            let assigned = [partition(5, 0)].into();
+            member.assignment = ConsumerAssignment { assigned, ..Default::default() }.encode();
+        });
+    }
     grow(&mut fixture);
-    for group in ["classic", "consumer"] {
+    for group in ["classic", "consumer", "streams"] {
         assert_eq!(stored(&fixture, group), Some(vec![0; 4]), "{group}");
     }
     for group in ["elsewhere", "damaged", "~ottla~red~classic"] {

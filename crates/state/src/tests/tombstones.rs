@@ -100,8 +100,14 @@ fn put(fixture: &mut Fixture, group: &GroupId, kind: GroupKind, assignment_bytes
     };
     let (protocol_type, members) =
         ("consumer".into(), assignment_bytes.iter().map(member).collect());
-    let metadata =
-        GroupMetadata { generation: 1, protocol_type, protocol: None, leader: None, members };
+    let metadata = GroupMetadata {
+        generation: 1,
+        protocol_type,
+        protocol: None,
+        leader: None,
+        members,
+        application: bytes::Bytes::new(),
+    };
     let (fence, author) = (Some(take(fixture, group)), fixture.author);
     let put = PutGroup { author, group: group.clone(), kind, metadata, fence };
     assert_eq!(fixture.apply(CommandBody::PutGroup(put)), CommandReply::GroupStored(Ok(())));

@@ -188,6 +188,7 @@ fn group() -> GroupState {
         protocol: Some("range".into()),
         leader: None,
         members: vec![member],
+        application: Bytes::new(),
     };
     let offset = CommittedOffset { offset: Offset(42), leader_epoch: -1, metadata: "note".into() };
     GroupState {

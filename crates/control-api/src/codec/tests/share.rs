@@ -1,4 +1,4 @@
-//! Samples of the messages of share groups.
+//! Samples of the messages of share groups and Streams groups.
 
 use ottla_format::command::{DeliveryCursor, ShareOutcome, ShareRefusal};
 use ottla_format::state::{DeadCause, DeliveryRange, DeliveryState};
@@ -23,9 +23,12 @@ pub(super) fn queries() -> [Query; 4] {
     ]
 }
 
-pub(super) fn results() -> [QueryResult; 5] {
+pub(super) fn results() -> [QueryResult; 6] {
     let (start, state) = (Offset(10), DeliveryState::Dead(DeadCause::Rejected));
+    let application = b"topology".to_vec().into();
+    let metadata = group().metadata.map(|metadata| GroupMetadata { application, ..metadata });
     [
+        QueryResult::Group(Some(GroupState { kind: GroupKind::Streams, metadata, ..group() })),
         QueryResult::Group(Some(GroupState { kind: GroupKind::Share, ..group() })),
         QueryResult::ShareCursors(Some(ShareCursors {
             applied: AppliedIndex(77),

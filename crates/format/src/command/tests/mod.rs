@@ -62,6 +62,7 @@ fn metadata() -> GroupMetadata {
             protocols: vec![("range".into(), Bytes::from_static(b"\0\x01topic"))],
             assignment: Bytes::from_static(b"\0\x01assigned"),
         }],
+        application: Bytes::new(),
     }
 }
 
@@ -98,8 +99,19 @@ fn samples() -> Vec<Command> {
         mirrors::samples(),
         transactions::alias_samples(),
         owned::samples(),
+        streams_samples(),
     ]
     .concat()
+}
+
+fn streams_samples() -> Vec<Command> {
+    timed(vec![CommandBody::PutGroup(PutGroup {
+        author: author(1, 5),
+        group: "counter".into(),
+        kind: GroupKind::Streams,
+        metadata: GroupMetadata { application: Bytes::from_static(b"topology"), ..metadata() },
+        fence: Some(GroupFence { epoch: GroupEpoch(4_000), sequence: 300 }),
+    })])
 }
 
 fn rewrite_samples() -> Vec<Command> {

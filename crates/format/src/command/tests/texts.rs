@@ -77,6 +77,7 @@ fn put(change: impl FnOnce(&mut PutGroup, &mut GroupMember)) -> CommandBody {
         protocol: None,
         leader: None,
         members: vec![],
+        application: bytes::Bytes::new(),
     };
     let mut put = PutGroup {
         author: AUTHOR,

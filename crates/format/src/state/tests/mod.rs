@@ -139,6 +139,7 @@ fn samples() -> Vec<StateRecord> {
         protocol: None,
         leader: None,
         members: vec![],
+        application: bytes::Bytes::new(),
     };
     let offset =
         CommittedOffset { offset: Offset(42), leader_epoch: -1, metadata: Arc::from("note") };

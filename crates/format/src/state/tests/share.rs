@@ -1,10 +1,10 @@
-//! Samples of the records of share groups.
+//! Samples of the records of share groups and Streams groups.
 
 use super::*;
 use crate::command::ShareRefusal::*;
 use crate::command::{DeliveryCursor, ShareOutcome};
 
-pub(super) fn samples() -> [StateRecord; 4] {
+pub(super) fn samples() -> [StateRecord; 5] {
     let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(7) };
     let author = BrokerAuthor { broker: BrokerId(3), epoch: BrokerEpoch(300) };
     let producer = ProducerIdAndEpoch { id: ProducerId(1_000), epoch: ProducerEpoch(4) };
@@ -53,7 +53,10 @@ pub(super) fn samples() -> [StateRecord; 4] {
         protocol: None,
         leader: None,
         members: Vec::new(),
+        application: bytes::Bytes::new(),
     };
+    let application =
+        GroupMetadata { application: b"topology".to_vec().into(), ..metadata.clone() };
     let group = GroupEntry {
         id: "workers".into(),
         kind: GroupKind::Share,
@@ -61,8 +64,14 @@ pub(super) fn samples() -> [StateRecord; 4] {
         metadata: Some(Arc::new(metadata)),
         written_at: None,
     };
+    let streams = GroupEntry {
+        kind: GroupKind::Streams,
+        metadata: Some(Arc::new(application)),
+        ..group.clone()
+    };
     [
         StateRecord::Group(GroupNumber(9), group),
+        StateRecord::Group(GroupNumber(10), streams),
         StateRecord::Delivery(GroupNumber(9), partition, entry),
         StateRecord::Delivery(GroupNumber(10), partition, reserved),
         StateRecord::ShareReply(author.broker, reply),

@@ -387,5 +387,6 @@ pub(crate) fn metadata_bytes(metadata: &GroupMetadata) -> usize {
             + protocols.sum::<usize>()
             + member.assignment.len()
     };
-    metadata.protocol_type.len() + metadata.members.iter().map(of_member).sum::<usize>()
+    let members: usize = metadata.members.iter().map(of_member).sum();
+    metadata.protocol_type.len() + metadata.application.len() + members
 }

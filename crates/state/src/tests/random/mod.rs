@@ -462,6 +462,7 @@ fn metadata(members: usize) -> GroupMetadata {
         protocol: None,
         leader: None,
         members: vec![member; members],
+        application: bytes::Bytes::new(),
     }
 }
 
