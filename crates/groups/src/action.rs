@@ -6,7 +6,8 @@ use std::sync::Arc;
 use ottla_format::command::{CommittedOffset, GroupKind, GroupMetadata, OffsetsTransaction};
 use ottla_model::{ClientName, PartitionId, TimestampMs};
 
-use super::request::{OffsetCommit, RequestId};
+use super::error::GroupError;
+use super::request::{GroupDeletion, OffsetCommit, RequestId};
 use super::response::{GroupResponse, LeaveResults};
 
 /// An action for the task that runs the group. Actions are performed in their order.
@@ -50,6 +51,41 @@ pub enum StoredDeletion {
     Group,
 }
 
+impl GroupDeletion {
+    /// The deletion to store: without the offsets of topics that members consume. The offsets of a group that `is_empty`
+    /// expire together with it, not one by one.
+    pub(super) fn without_used(
+        self,
+        is_empty: bool,
+        is_consumed: impl Fn(&ClientName) -> bool,
+    ) -> StoredDeletion {
+        let (topics, committed_until) = match self {
+            Self::Group => return StoredDeletion::Group,
+            Self::Offsets(topics) => (topics, None),
+            Self::OldOffsets { topics, committed_until } => (topics, Some(committed_until)),
+        };
+        let keeps_all = committed_until.is_some() && is_empty;
+        let (kept, free): (Vec<_>, Vec<_>) =
+            topics.into_iter().partition(|(topic, _)| keeps_all || is_consumed(topic));
+        StoredDeletion::Offsets {
+            partitions: free.into_iter().flat_map(|(_, partitions)| partitions).collect(),
+            kept: kept.into_iter().map(|(topic, _)| topic).collect(),
+            committed_until,
+        }
+    }
+}
+
+impl StoredDeletion {
+    /// The response after the write.
+    pub(super) fn response(self, result: Result<(), GroupError>) -> GroupResponse {
+        let kept = match self {
+            Self::Offsets { kept, .. } => kept,
+            Self::Group => Vec::new(),
+        };
+        GroupResponse::Delete(result.map(|()| kept))
+    }
+}
+
 /// The reason to store metadata. It decides what follows the write.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StoreReason {
@@ -69,6 +105,8 @@ pub enum StoreReason {
     ConsumerGroup,
     /// A share group changed.
     ShareGroup,
+    /// A Streams group changed.
+    StreamsGroup,
 }
 
 impl StoreReason {
@@ -80,6 +118,7 @@ impl StoreReason {
             }
             Self::ConsumerGroup => GroupKind::Consumer,
             Self::ShareGroup => GroupKind::Share,
+            Self::StreamsGroup => GroupKind::Streams,
         }
     }
 }

@@ -13,12 +13,29 @@ use ottla_format::command::{EntityConfigs, configured_group};
 use ottla_model::GroupId;
 use parking_lot::RwLock;
 
-use crate::options::ConsumerGroupOptions;
+use crate::options::{ConsumerGroupOptions, GroupOptions};
+use crate::streams::StreamsGroupOptions;
 
 /// The time without a heartbeat after which a member is removed.
 pub const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 /// The interval at which members send heartbeats.
 pub const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
+/// [`SESSION_TIMEOUT`] of a Streams group.
+pub const STREAMS_SESSION_TIMEOUT: &str = "streams.session.timeout.ms";
+/// [`HEARTBEAT_INTERVAL`] of a Streams group.
+pub const STREAMS_HEARTBEAT_INTERVAL: &str = "streams.heartbeat.interval.ms";
+/// The time that an empty Streams group waits for more members after the first one.
+pub const STREAMS_INITIAL_DELAY: &str = "streams.initial.rebalance.delay.ms";
+/// The number of standby tasks for each stateful task.
+pub const STREAMS_STANDBY_REPLICAS: &str = "streams.num.standby.replicas";
+/// The largest number of warm-up tasks in a group.
+pub const STREAMS_WARMUP_REPLICAS: &str = "streams.num.warmup.replicas";
+/// The lag in offsets up to which a warm-up task counts as caught up.
+pub const STREAMS_RECOVERY_LAG: &str = "streams.acceptable.recovery.lag";
+/// The interval at which members report the offsets of their tasks.
+pub const STREAMS_TASK_OFFSET_INTERVAL: &str = "streams.task.offset.interval.ms";
+/// The client tags that every member should have.
+pub const STREAMS_RACK_AWARE_TAGS: &str = "streams.rack.aware.assignment.tags";
 
 /// The configs of everything but topics, at one time.
 #[derive(Clone, Debug, Default)]
@@ -102,6 +119,13 @@ impl GroupConfigs {
             heartbeat_interval: time(ShareNumber::HEARTBEAT_INTERVAL),
             ..self.options
         }
+    }
+
+    /// The options of a Streams group on a broker with these options.
+    pub fn of_streams(&self, group: &GroupId, options: &GroupOptions) -> StreamsGroupOptions {
+        // `options.consumers` may have the group's configs for the consumer protocol.
+        let of_broker = GroupOptions { consumers: self.options, ..*options };
+        StreamsGroupOptions::of_broker(&of_broker).with(self.stored().of_group(group))
     }
 
     /// The configs as this broker knows them.

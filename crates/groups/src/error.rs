@@ -34,6 +34,14 @@ pub enum GroupError {
     /// The regular expression of a subscription is malformed or too large, or one too many for the group.
     #[error("the regular expression is malformed or too large, or the group has too many of them")]
     InvalidRegex,
+    /// The topology of a joining member is not that of the Streams group's running members.
+    #[error(
+        "the topology differs from that of the group's members; stop all of them before you change it"
+    )]
+    TopologyChanged,
+    /// A member of a Streams group reports a task that the topology does not have.
+    #[error("the member reports a task that the group's topology does not have")]
+    UnknownTask,
     /// The client joins again with the member id of this response (KIP-394).
     #[error("a member id is required")]
     MemberIdRequired,

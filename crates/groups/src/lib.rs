@@ -4,7 +4,8 @@
 //! # Contract
 //!
 //! The coordinator speaks both group protocols of Kafka. In consumer groups (KIP-848, [`consumer`]) it
-//! computes the assignment. A group with members changes from one protocol to the other (`machine`).
+//! computes the assignment. A group with members changes from one protocol to the other (`machine`). In Streams
+//! groups (KIP-1071, [`streams`]) it assigns the tasks of a Kafka Streams application.
 //!
 //! The classic protocol works for every protocol type (`consumer`, `connect`, `sr`, …); metadata and
 //! assignments are opaque, except when an operator deletes offsets (`classic::deletion`). It has dynamic members
@@ -28,7 +29,8 @@
 //! | Module | Part |
 //! | --- | --- |
 //! | [`classic`], [`consumer`] | the two protocols of one group: state machines without I/O |
-//! | `machine`, `action` | what they have in common; the protocol of a group |
+//! | [`streams`] | the same for a Streams group |
+//! | `machine`, `action`, `changes`, `roster` | what they have in common; the protocol of a group |
 //! | `migration`, `embedded` | members of one protocol as those of the other |
 //! | `task`, `writes` | one task per loaded group: it runs the state machine and writes to the control plane |
 //! | `loaded_groups`, `unload` | the groups in memory |
@@ -96,6 +98,7 @@
 
 mod action;
 mod budget;
+mod changes;
 mod churn;
 pub mod classic;
 pub mod configs;
@@ -117,9 +120,11 @@ mod placement;
 mod relay;
 mod request;
 mod response;
+mod roster;
 mod scan;
 mod share;
 mod sizes;
+pub mod streams;
 mod task;
 mod topic_catalog;
 mod unload;

@@ -152,6 +152,9 @@ pub const UNLOAD_AFTER: Duration = Duration::from_secs(60);
 /// name.
 pub const CONSUMER_TEXT_BYTES_MAX: usize = 249;
 
+/// Client tags of a member of a Streams group. Kafka's client allows at most five for rack awareness.
+pub const CLIENT_TAGS_MAX: usize = 32;
+
 /// Bytes of a regular expression for names of topics.
 pub const REGEX_BYTES_MAX: usize = crate::name_pattern::EXPRESSION_BYTES_MAX;
 

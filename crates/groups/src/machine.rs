@@ -11,6 +11,8 @@
 //! A consumer group always accepts members of the classic protocol, as in Kafka. A classic group that stays
 //! one refuses those of the newer protocol.
 //!
+//! A Streams group and a classic group turn into each other only while they have no members. The offsets stay.
+//!
 //! A share group is one from its creation to its deletion.
 
 use std::sync::Arc;
@@ -27,11 +29,13 @@ use super::churn::GroupCensus;
 use super::classic::ClassicGroup;
 use super::configs::GroupConfigs;
 use super::consumer::ConsumerGroup;
+use super::embedded::CONSUMER;
 use super::error::GroupError;
 use super::limits::LARGE_ASSIGNMENT_PARTITIONS;
 use super::migration;
 use super::request::{ConsumerHeartbeat, GroupDeletion, GroupRequest, RequestId};
 use super::response::{GroupPhase, GroupResponse, JoinGroupError};
+use super::streams::StreamsGroup;
 use super::topic_catalog::GroupTopics;
 use crate::options::GroupOptions;
 
@@ -51,13 +55,14 @@ pub(super) struct GroupMachine {
     protocol: GroupProtocol,
     /// Metadata of the classic protocol that is to be stored. Its outcome belongs to the classic group.
     classic_writes: usize,
-    /// The classic group with members that this one was, until the consumer group is stored.
+    /// The classic group that this one was, until the group of the other kind is stored.
     former: Option<GroupMetadata>,
 }
 
 enum GroupProtocol {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
+    Streams(Box<StreamsGroup>),
 }
 
 impl GroupParts {
@@ -105,7 +110,11 @@ impl GroupMachine {
                     GroupProtocol::Consumer(group)
                 }
             }
-            GroupKind::Classic | GroupKind::Consumer => {
+            GroupKind::Streams if stored.metadata.is_some() => {
+                let group = StreamsGroup::new(parts.clone(), true);
+                GroupProtocol::Streams(Box::new(group.load(stored, now)))
+            }
+            GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
                 GroupProtocol::Classic(parts.classic(stored, now))
             }
         };
@@ -148,6 +157,14 @@ impl GroupMachine {
             {
                 self.join_classic_group(now, id, request)
             }
+            (GroupProtocol::Streams(group), GroupRequest::JoinGroup(_)) if group.is_empty() => {
+                self.join_classic_group(now, id, request)
+            }
+            (GroupProtocol::Classic(group), GroupRequest::StreamsHeartbeat(heartbeat))
+                if heartbeat.joins() && group.is_empty() =>
+            {
+                self.join_streams_group(now, id, request)
+            }
             (GroupProtocol::Classic(group), GroupRequest::Share(_))
                 if request.creates_group()
                     && !group.is_stored()
@@ -163,6 +180,7 @@ impl GroupMachine {
             }
             (GroupProtocol::Classic(group), _) => group.handle(now, id, request),
             (GroupProtocol::Consumer(group), _) => group.handle(now, id, request),
+            (GroupProtocol::Streams(group), _) => group.handle(now, id, request),
         };
         self.count_classic_writes(&actions);
         actions
@@ -186,6 +204,7 @@ impl GroupMachine {
                     let consumed = names.into_iter().flatten().find(|topic| match protocol {
                         GroupProtocol::Classic(group) => group.consumes(&topic.name),
                         GroupProtocol::Consumer(group) => group.consumes(&topic.name),
+                        GroupProtocol::Streams(group) => group.consumes(&topic.name),
                     });
                     topics.insert(consumed.map_or(name, |topic| topic.name), partitions);
                 }
@@ -201,7 +220,12 @@ impl GroupMachine {
             Some(OffsetCommit(_) | CheckConsumer(_) | Describe | DescribeConsumers) => false,
             Some(GroupRequest::Share(inner)) => self.is_costly(Some(inner)),
             Some(GroupRequest::ConsumerHeartbeat(heartbeat)) if self.is_wide(heartbeat) => true,
-            _ => matches!(&self.protocol, GroupProtocol::Consumer(group) if group.is_costly()),
+            Some(GroupRequest::StreamsHeartbeat(heartbeat)) if heartbeat.joins() => true,
+            _ => match &self.protocol {
+                GroupProtocol::Classic(_) => false,
+                GroupProtocol::Consumer(group) => group.is_costly(),
+                GroupProtocol::Streams(group) => group.is_costly(),
+            },
         }
     }
 
@@ -251,19 +275,40 @@ impl GroupMachine {
         actions
     }
 
-    /// The first member of a classic group joins what was a consumer group.
+    /// The first member of a Streams group joins what was a classic group without members, or no group.
+    fn join_streams_group(
+        &mut self,
+        now: Instant,
+        id: RequestId,
+        request: GroupRequest,
+    ) -> Vec<GroupAction> {
+        if self.classic_writes > 0 {
+            let refused = GroupResponse::StreamsHeartbeat(Err(GroupError::Loading));
+            return vec![GroupAction::Respond(id, refused)];
+        }
+        let GroupProtocol::Classic(former) = &self.protocol else { return Vec::new() };
+        let mut group = StreamsGroup::new(self.parts.clone(), former.is_stored());
+        let actions = group.handle(now, id, request);
+        // A refused member changes nothing.
+        if !group.is_empty() {
+            self.former = former.is_stored().then(|| former.metadata());
+            self.protocol = GroupProtocol::Streams(Box::new(group));
+        }
+        actions
+    }
+
+    /// The first member of a classic group joins what was a consumer group or a Streams group.
     fn join_classic_group(
         &mut self,
         now: Instant,
         id: RequestId,
         request: GroupRequest,
     ) -> Vec<GroupAction> {
-        let GroupProtocol::Consumer(former) = &self.protocol else { return Vec::new() };
-        if !former.can_unload() {
+        if !self.can_unload() {
             let refused = JoinGroupError { error: GroupError::Loading, member_id: "".into() };
             return vec![GroupAction::Respond(id, GroupResponse::JoinGroup(Err(refused)))];
         }
-        let metadata = Some(former.metadata());
+        let metadata = Some(GroupMetadata { protocol_type: CONSUMER.into(), ..self.metadata() });
         let stored = GroupState { metadata, ..GroupState::default() };
         let mut group = self.parts.classic(stored, now);
         let actions = group.handle(now, id, request);
@@ -283,6 +328,7 @@ impl GroupMachine {
         let actions = match &mut self.protocol {
             GroupProtocol::Classic(group) => group.expire_timers(now),
             GroupProtocol::Consumer(group) => group.expire_timers(now),
+            GroupProtocol::Streams(group) => group.expire_timers(now),
         };
         self.count_classic_writes(&actions);
         actions
@@ -299,6 +345,7 @@ impl GroupMachine {
         let actions = match &mut self.protocol {
             GroupProtocol::Classic(group) => group.metadata_stored(now, reason, result),
             GroupProtocol::Consumer(group) => group.metadata_stored(now, result),
+            GroupProtocol::Streams(group) => group.metadata_stored(result),
         };
         self.count_classic_writes(&actions);
         match result {
@@ -310,10 +357,10 @@ impl GroupMachine {
         actions
     }
 
-    /// The cluster's feature level has no consumer groups, so the members of the classic group go on in it.
+    /// The cluster's feature level has no groups of the new kind, so the group is a classic one again.
     fn return_to_former(&mut self, now: Instant) {
-        if let Some(former) = self.former.take() {
-            let stored = GroupState { metadata: Some(former), ..GroupState::default() };
+        if self.former.is_some() || matches!(self.protocol, GroupProtocol::Streams(_)) {
+            let stored = GroupState { metadata: self.former.take(), ..GroupState::default() };
             self.protocol = GroupProtocol::Classic(self.parts.classic(stored, now));
         }
     }
@@ -334,6 +381,7 @@ impl GroupMachine {
         match &mut self.protocol {
             GroupProtocol::Classic(group) => group.offsets_stored(),
             GroupProtocol::Consumer(group) => group.offsets_stored(),
+            GroupProtocol::Streams(group) => group.offsets_stored(),
         }
     }
 
@@ -345,28 +393,28 @@ impl GroupMachine {
         deletion: StoredDeletion,
         result: Result<(), GroupError>,
     ) -> Vec<GroupAction> {
-        let is_gone = deletion == StoredDeletion::Group && result.is_ok();
-        match &mut self.protocol {
-            GroupProtocol::Classic(group) => group.deleted(request, deletion, result),
-            GroupProtocol::Consumer(group) => {
-                let actions = group.deleted(request, deletion, result);
-                if is_gone && group.can_unload() {
-                    let nothing = self.parts.classic(GroupState::default(), now);
-                    self.protocol = GroupProtocol::Classic(nothing);
-                }
-                actions
-            }
+        if let GroupProtocol::Classic(group) = &mut self.protocol {
+            return group.deleted(request, deletion, result);
         }
+        // Members may have joined a deleted group meanwhile: it continues with them.
+        if deletion == StoredDeletion::Group && result.is_ok() && self.can_unload() {
+            self.protocol = GroupProtocol::Classic(self.parts.classic(GroupState::default(), now));
+        }
+        vec![GroupAction::Respond(request, deletion.response(result))]
     }
 
     /// Whether it has a member with this id.
     #[cfg(test)]
     pub fn has_member(&self, member_id: &str) -> bool {
-        let metadata = match &self.protocol {
+        self.metadata().members.iter().any(|member| *member.member_id == *member_id)
+    }
+
+    fn metadata(&self) -> GroupMetadata {
+        match &self.protocol {
             GroupProtocol::Classic(group) => group.metadata(),
             GroupProtocol::Consumer(group) => group.metadata(),
-        };
-        metadata.members.iter().any(|member| *member.member_id == *member_id)
+            GroupProtocol::Streams(group) => group.metadata(),
+        }
     }
 
     /// Its generation, and the number of its members.
@@ -374,6 +422,7 @@ impl GroupMachine {
         let (generation, members) = match &self.protocol {
             GroupProtocol::Classic(group) => (group.generation(), group.member_count()),
             GroupProtocol::Consumer(group) => (group.epoch(), group.member_count()),
+            GroupProtocol::Streams(group) => (group.epoch(), group.member_count()),
         };
         GroupCensus { generation, members }
     }
@@ -384,6 +433,7 @@ impl GroupMachine {
             GroupProtocol::Classic(group) => GroupPhase::Classic(group.state()),
             GroupProtocol::Consumer(group) if group.is_shared() => GroupPhase::Share(group.state()),
             GroupProtocol::Consumer(group) => GroupPhase::Consumer(group.state()),
+            GroupProtocol::Streams(group) => GroupPhase::Streams(group.state()),
         }
     }
 
@@ -392,6 +442,7 @@ impl GroupMachine {
         match &self.protocol {
             GroupProtocol::Classic(group) => group.protocol_type().cloned(),
             GroupProtocol::Consumer(group) => Some(group.protocol_type()),
+            GroupProtocol::Streams(_) => Some(StreamsGroup::PROTOCOL_TYPE.into()),
         }
     }
 
@@ -400,6 +451,7 @@ impl GroupMachine {
         match &self.protocol {
             GroupProtocol::Classic(group) => group.can_unload(),
             GroupProtocol::Consumer(group) => group.can_unload(),
+            GroupProtocol::Streams(group) => group.can_unload(),
         }
     }
 
@@ -408,6 +460,7 @@ impl GroupMachine {
         match &self.protocol {
             GroupProtocol::Classic(group) => group.wake_at(),
             GroupProtocol::Consumer(group) => group.wake_at(),
+            GroupProtocol::Streams(group) => group.wake_at(),
         }
     }
 }

@@ -50,6 +50,7 @@ impl GroupRequest {
                 *key = client;
                 *rights = viewer;
             }
+            Self::StreamsHeartbeat(heartbeat) => heartbeat.client = client,
             Self::SyncGroup(SyncGroup { client: key, .. })
             | Self::LeaveGroup(LeaveGroup { client: key, .. })
             | Self::OffsetCommit(OffsetCommit { client: key, .. }) => *key = client,
@@ -58,6 +59,8 @@ impl GroupRequest {
             | Self::CheckConsumer(_)
             | Self::Describe
             | Self::DescribeConsumers
+            | Self::StreamsLeave(_)
+            | Self::DescribeStreams
             | Self::Delete(_) => {}
         }
     }
@@ -77,6 +80,7 @@ impl GroupRequest {
                     | Self::CheckConsumer(_)
                     | Self::Describe
                     | Self::DescribeConsumers
+                    | Self::DescribeStreams
             ),
         }
     }
@@ -121,6 +125,9 @@ wire_enum!(GroupRequest, "group request", {
     10 DescribeConsumers,
     11 Delete(deletion),
     12 Share(request),
+    13 StreamsHeartbeat(heartbeat),
+    14 StreamsLeave(leave),
+    15 DescribeStreams,
 });
 
 /// The request of a share group. It is never another one of these, so the depth of a request is bounded.
@@ -178,6 +185,8 @@ wire_enum!(GroupResponse, "group response", {
     9 Describe(result),
     10 DescribeConsumers(result),
     11 Delete(result),
+    12 StreamsHeartbeat(result),
+    13 DescribeStreams(result),
 });
 wire_struct!(JoinedGroup {
     member_id,
@@ -215,6 +224,7 @@ wire_enum!(GroupError, "group error", {
     11 GroupFull, 12 InvalidSessionTimeout, 13 InvalidGroupId, 14 InvalidRequest, 15 GroupNotFound,
     16 NotEmpty, 17 Unsupported, 18 NotCoordinator, 19 NotAvailable, 20 Loading, 21 MetadataTooLarge,
     22 CommitTooLarge, 23 Denied, 24 TopicDenied, 25 Transaction(refusal), 26 Internal,
+    27 TopologyChanged, 28 UnknownTask,
 });
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_model::{ClientKey, ClientName, PartitionId, TimestampMs};
 
 use super::consumer::Assignor;
+use super::streams::{StreamsHeartbeat, StreamsLeave};
 use super::topic_catalog::TopicViewer;
 use super::{GroupError, GroupResponse, JoinGroupError};
 
@@ -44,6 +45,12 @@ pub enum GroupRequest {
     Delete(GroupDeletion),
     /// A heartbeat, leave or description of the consumer protocol, for a share group.
     Share(Box<GroupRequest>),
+    /// A member of a Streams group joins or is alive.
+    StreamsHeartbeat(Box<StreamsHeartbeat>),
+    /// A member of a Streams group leaves. The response is that to [`GroupRequest::ConsumerLeave`].
+    StreamsLeave(StreamsLeave),
+    /// An operator looks at the group, which is a Streams group.
+    DescribeStreams,
 }
 
 /// A member joins the next generation.
@@ -172,7 +179,7 @@ pub struct ClassicMembership {
 }
 
 /// A member of a consumer group, as it knows itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerEpoch {
     /// Its id.
     pub member_id: Arc<str>,
@@ -181,7 +188,7 @@ pub struct ConsumerEpoch {
 }
 
 /// A member of a consumer group leaves.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerLeave {
     /// Its id.
     pub member_id: Arc<str>,
@@ -259,13 +266,17 @@ impl GroupRequest {
             Self::Heartbeat(_) => GroupResponse::Heartbeat(Err(UnknownMember)),
             Self::LeaveGroup(_) => GroupResponse::LeaveGroup(Err(UnknownMember)),
             Self::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(GroupNotFound)),
-            Self::ConsumerLeave(_) => GroupResponse::ConsumerLeave(Err(GroupNotFound)),
+            Self::ConsumerLeave(_) | Self::StreamsLeave(_) => {
+                GroupResponse::ConsumerLeave(Err(GroupNotFound))
+            }
             Self::CheckConsumer(_) => GroupResponse::CheckConsumer(Err(GroupNotFound)),
             Self::OffsetCommit(_) => GroupResponse::OffsetCommit(Err(GroupNotFound)),
             Self::Describe => GroupResponse::Describe(Err(GroupNotFound)),
             Self::DescribeConsumers => GroupResponse::DescribeConsumers(Err(GroupNotFound)),
             Self::Delete(_) => GroupResponse::Delete(Err(GroupNotFound)),
             Self::Share(request) => request.wrong_kind(),
+            Self::StreamsHeartbeat(_) => GroupResponse::StreamsHeartbeat(Err(GroupNotFound)),
+            Self::DescribeStreams => GroupResponse::DescribeStreams(Err(GroupNotFound)),
         }
     }
 
@@ -276,6 +287,7 @@ impl GroupRequest {
             Self::Share(request) => request.creates_group(),
             Self::JoinGroup(join) => join.member_id.is_empty(),
             Self::ConsumerHeartbeat(heartbeat) => heartbeat.member.epoch == 0,
+            Self::StreamsHeartbeat(heartbeat) => heartbeat.joins(),
             Self::OffsetCommit(commit) => commit.generation < 0,
             Self::SyncGroup(_)
             | Self::Heartbeat(_)
@@ -284,6 +296,8 @@ impl GroupRequest {
             | Self::CheckConsumer(_)
             | Self::Describe
             | Self::DescribeConsumers
+            | Self::StreamsLeave(_)
+            | Self::DescribeStreams
             | Self::Delete(_) => false,
         }
     }
@@ -302,12 +316,15 @@ impl GroupRequest {
             Self::SyncGroup(sync) => Some(sync.client),
             Self::LeaveGroup(leave) => Some(leave.client),
             Self::ConsumerHeartbeat(heartbeat) => Some(heartbeat.client),
+            Self::StreamsHeartbeat(heartbeat) => Some(heartbeat.client),
             Self::OffsetCommit(commit) => Some(commit.client),
             Self::Heartbeat(_)
             | Self::ConsumerLeave(_)
             | Self::CheckConsumer(_)
             | Self::Describe
             | Self::DescribeConsumers
+            | Self::StreamsLeave(_)
+            | Self::DescribeStreams
             | Self::Delete(_) => None,
         }
     }

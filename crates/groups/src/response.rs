@@ -10,6 +10,7 @@ use ottla_model::{ClientName, GroupId, PartitionId};
 use super::classic::ClassicGroupState;
 use super::consumer::{Assignor, ConsumerGroupState};
 use super::error::GroupError;
+use super::streams::{StreamsGroupDescription, StreamsGroupState, StreamsProgress};
 
 /// The response to the [`super::GroupRequest`] of the same name.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,6 +37,10 @@ pub enum GroupResponse {
     DescribeConsumers(Result<ConsumerGroupDescription, GroupError>),
     /// The topics whose offsets stay, because members consume them.
     Delete(Result<Vec<ClientName>, GroupError>),
+    /// The member's epoch, its new tasks and its statuses.
+    StreamsHeartbeat(Result<StreamsProgress, GroupError>),
+    /// The state, the topology and the members of a Streams group.
+    DescribeStreams(Result<StreamsGroupDescription, GroupError>),
 }
 
 /// A group as an operator sees it.
@@ -90,7 +95,7 @@ pub struct DescribedConsumer {
     pub target: BTreeSet<PartitionId>,
 }
 
-/// The state of a group of either protocol.
+/// The state of a group of any kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupPhase {
     /// Of a classic group.
@@ -99,6 +104,8 @@ pub enum GroupPhase {
     Consumer(ConsumerGroupState),
     /// Of a share group, which never reconciles.
     Share(ConsumerGroupState),
+    /// Of a Streams group.
+    Streams(StreamsGroupState),
 }
 
 impl Default for GroupPhase {
@@ -117,6 +124,8 @@ impl GroupPhase {
             (GroupKind::Consumer, false) => Self::Consumer(ConsumerGroupState::Empty),
             (GroupKind::Share, true) => Self::Share(ConsumerGroupState::Stable),
             (GroupKind::Share, false) => Self::Share(ConsumerGroupState::Empty),
+            (GroupKind::Streams, true) => Self::Streams(StreamsGroupState::Stable),
+            (GroupKind::Streams, false) => Self::Streams(StreamsGroupState::Empty),
         }
     }
 
@@ -125,6 +134,7 @@ impl GroupPhase {
         match self {
             Self::Classic(state) => state.name(),
             Self::Consumer(state) | Self::Share(state) => state.name(),
+            Self::Streams(state) => state.name(),
         }
     }
 
@@ -134,6 +144,7 @@ impl GroupPhase {
             Self::Classic(_) => "classic",
             Self::Consumer(_) => "consumer",
             Self::Share(_) => "share",
+            Self::Streams(_) => "streams",
         }
     }
 
@@ -144,6 +155,7 @@ impl GroupPhase {
             Self::Classic(ClassicGroupState::Empty)
                 | Self::Consumer(ConsumerGroupState::Empty)
                 | Self::Share(ConsumerGroupState::Empty)
+                | Self::Streams(StreamsGroupState::Empty)
         )
     }
 }

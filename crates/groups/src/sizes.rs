@@ -17,7 +17,7 @@ use super::response::{ConsumerGroupDescription, DescribedConsumer};
 /// A loaded group without members: its task, its channel, its map entries.
 const GROUP_BYTES: usize = 6 * 1024;
 /// A member without its strings: the struct, its map entries, a waiting request.
-const MEMBER_BYTES: usize = 1024;
+pub(super) const MEMBER_BYTES: usize = 1024;
 /// One protocol of a member: two allocations, and an entry in the count of supported protocols.
 const PROTOCOL_BYTES: usize = 192;
 /// A pending member id.
@@ -39,7 +39,7 @@ const CONSUMER_PARTITION_BYTES: usize = 160;
 /// One partition in the heartbeat of a member.
 const OWNED_PARTITION_BYTES: usize = 48;
 /// A request without its strings.
-const REQUEST_BYTES: usize = 512;
+pub(super) const REQUEST_BYTES: usize = 512;
 
 /// A stored member without its strings: counts, timeouts, lengths.
 const STORED_MEMBER_BYTES: usize = 64;
@@ -178,7 +178,10 @@ pub(super) fn request(request: &GroupRequest) -> usize {
         | GroupRequest::CheckConsumer(_)
         | GroupRequest::Describe
         | GroupRequest::DescribeConsumers
+        | GroupRequest::StreamsLeave(_)
+        | GroupRequest::DescribeStreams
         | GroupRequest::Delete(_) => return 0,
+        GroupRequest::StreamsHeartbeat(heartbeat) => super::streams::sizes::heartbeat(heartbeat),
         GroupRequest::ConsumerHeartbeat(heartbeat) => {
             let owned = heartbeat.owned.as_ref().map_or(0, BTreeSet::len);
             subscribed(heartbeat.topics.iter().flatten()) + owned * OWNED_PARTITION_BYTES
@@ -211,5 +214,6 @@ pub(super) fn metadata(group: &GroupId, metadata: &GroupMetadata) -> usize {
         + metadata.protocol_type.len()
         + name(&metadata.protocol)
         + name(&metadata.leader);
-    REQUEST_BYTES + names + metadata.members.iter().map(of_member).sum::<usize>()
+    let members: usize = metadata.members.iter().map(of_member).sum();
+    REQUEST_BYTES + names + metadata.application.len() + members
 }

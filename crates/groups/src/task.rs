@@ -177,8 +177,12 @@ impl GroupTask {
         }
         // The group is charged for what it keeps of other requests. An offset commit keeps its own
         // memory, and so does a heartbeat whose response may wait for a write.
-        let keeps_memory =
-            matches!(request, GroupRequest::OffsetCommit(_) | GroupRequest::ConsumerHeartbeat(_));
+        let keeps_memory = matches!(
+            request,
+            GroupRequest::OffsetCommit(_)
+                | GroupRequest::ConsumerHeartbeat(_)
+                | GroupRequest::StreamsHeartbeat(_)
+        );
         let memory = keeps_memory.then_some(memory);
         let id = self.waiting.add(response, memory);
         let is_costly = self.machine().is_costly(Some(&request));

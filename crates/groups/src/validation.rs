@@ -12,6 +12,7 @@
 //! - a protocol type, a protocol name, and too many protocols: INCONSISTENT_GROUP_PROTOCOL
 //!
 //! - a member id, an instance id, a rack or a topic name in a ConsumerGroupHeartbeat: INVALID_REQUEST
+//! - any text or list in a StreamsGroupHeartbeat: INVALID_REQUEST
 //!
 //! Clients repeat none of these requests. Reasons are only logged, and are shortened.
 
@@ -25,6 +26,7 @@ use super::limits::{
     MEMBERS_PER_GROUP_MAX, PROTOCOL_NAME_BYTES_MAX, PROTOCOLS_PER_MEMBER_MAX, REASON_BYTES_MAX,
 };
 use super::request::{ConsumerHeartbeat, GroupDeletion, GroupRequest, JoinGroup, SyncGroup};
+use super::streams::{self, StreamsLeave};
 
 /// Checks the id of a group. The empty id is valid for offsets.
 pub(super) fn check_group_id(group: &GroupId) -> Result<(), GroupError> {
@@ -53,15 +55,18 @@ pub(super) fn check(group: &GroupId, request: &GroupRequest) -> Result<(), Group
             Err(GroupError::InvalidRequest)
         }
         GroupRequest::ConsumerHeartbeat(heartbeat) => check_consumer(heartbeat),
-        GroupRequest::ConsumerLeave(leave) => {
+        GroupRequest::StreamsHeartbeat(heartbeat) => streams::validation::check(heartbeat),
+        GroupRequest::ConsumerLeave(leave)
+        | GroupRequest::StreamsLeave(StreamsLeave { member: leave, .. }) => {
             check_member(&leave.member_id, leave.instance_id.as_deref())
         }
         GroupRequest::CheckConsumer(consumer) => check_member(&consumer.member_id, None),
         // Each member has a result of its own; a name that is too long is unknown like any other.
         GroupRequest::LeaveGroup(_) => Ok(()),
-        GroupRequest::Describe | GroupRequest::DescribeConsumers | GroupRequest::Delete(_) => {
-            Ok(())
-        }
+        GroupRequest::Describe
+        | GroupRequest::DescribeConsumers
+        | GroupRequest::DescribeStreams
+        | GroupRequest::Delete(_) => Ok(()),
         GroupRequest::OffsetCommit(commit) => {
             check_member(&commit.member_id, commit.instance_id.as_deref())
         }

@@ -135,6 +135,9 @@ impl ClassicGroup {
             GroupRequest::ConsumerHeartbeat(_)
             | GroupRequest::ConsumerLeave(_)
             | GroupRequest::DescribeConsumers
+            | GroupRequest::StreamsHeartbeat(_)
+            | GroupRequest::StreamsLeave(_)
+            | GroupRequest::DescribeStreams
             | GroupRequest::Share(_) => self.respond(id, request.wrong_kind()),
             // Classic members read offsets without any check, as in Kafka.
             GroupRequest::CheckConsumer(_) => {

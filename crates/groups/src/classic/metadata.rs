@@ -97,6 +97,7 @@ impl ClassicGroup {
             protocol: self.generation.protocol.clone(),
             leader: self.generation.leader.clone(),
             members: self.members.iter().map(stored_member).collect(),
+            application: Bytes::new(),
         }
     }
 
@@ -118,8 +119,8 @@ impl ClassicGroup {
             StoreReason::StaticMemberReplaced(replaced) => {
                 self.static_member_stored(now, replaced, result);
             }
-            // Of the consumer group that this one follows.
-            StoreReason::ConsumerGroup | StoreReason::ShareGroup => {}
+            // Of the group of another kind that this one follows.
+            StoreReason::ConsumerGroup | StoreReason::ShareGroup | StoreReason::StreamsGroup => {}
         }
         self.take_actions()
     }

@@ -9,12 +9,12 @@ use ottla_model::PartitionId;
 use tokio::time::Instant;
 
 use super::assignor::Assignor;
-use super::changes::Changes;
 use super::members::{ConsumerMember, Consumers};
 use super::subscriptions::Subscriptions;
 use crate::GroupDeletion;
 use crate::action::{GroupAction, StoreReason};
 use crate::budget::{Charge, GroupBudget};
+use crate::changes::Changes;
 use crate::error::GroupError;
 use crate::options::{ConsumerGroupOptions, GroupOptions};
 use crate::request::{GroupRequest, RequestId};
@@ -134,9 +134,11 @@ impl ConsumerGroup {
                 let description = self.describe();
                 self.respond(id, GroupResponse::DescribeConsumers(Ok(description)));
             }
-            GroupRequest::Describe | GroupRequest::Share(_) => {
-                self.respond(id, request.wrong_kind())
-            }
+            GroupRequest::Describe
+            | GroupRequest::Share(_)
+            | GroupRequest::StreamsHeartbeat(_)
+            | GroupRequest::StreamsLeave(_)
+            | GroupRequest::DescribeStreams => self.respond(id, request.wrong_kind()),
             GroupRequest::JoinGroup(join) => self.classic_join(now, id, join),
             GroupRequest::SyncGroup(sync) => self.classic_sync(now, id, &sync),
             GroupRequest::Heartbeat(heartbeat) => {
@@ -312,11 +314,7 @@ impl ConsumerGroup {
         request: RequestId,
         response: GroupResponse,
     ) {
-        if self.changes.is_stored(change) {
-            self.respond(request, response);
-        } else {
-            self.changes.wait(change, request, response);
-        }
+        self.actions.extend(self.changes.respond_after(change, request, response));
     }
 
     /// The same for a response with a member's whole assignment, of which one waits.
@@ -327,11 +325,7 @@ impl ConsumerGroup {
         member_id: &Arc<str>,
         response: GroupResponse,
     ) {
-        if !self.changes.is_stored(change)
-            && let Some((former, refused)) = self.changes.supersede(member_id, request)
-        {
-            self.respond(former, refused);
-        }
-        self.respond_after(change, request, response);
+        self.actions
+            .extend(self.changes.respond_with_assignment(change, request, member_id, response));
     }
 }

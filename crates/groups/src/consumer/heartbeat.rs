@@ -252,7 +252,7 @@ fn subscription(
 }
 
 /// The time that a member may take to give up partitions.
-pub(super) fn rebalance_timeout(ms: i32) -> Duration {
+pub(crate) fn rebalance_timeout(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0)).min(REBALANCE_TIMEOUT_MAX)
 }
 

@@ -3,7 +3,7 @@
 //! A partition is *held* while a member may still consume it. [`Consumers`] keeps the held partitions, and
 //! gives a member none of them. So a partition has one owner.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +15,11 @@ use super::assignor::Assignor;
 use crate::budget::Charge;
 use crate::error::GroupError;
 use crate::request::ClassicMembership;
+use crate::roster::{Roster, RosterMember};
 use crate::topic_catalog::TopicViewer;
 
 /// The epoch of a static member that has left and will return (Kafka's constant).
-pub(super) const AWAY_EPOCH: i32 = -2;
+pub(crate) const AWAY_EPOCH: i32 = -2;
 
 /// One member.
 #[derive(Debug)]
@@ -46,6 +47,16 @@ pub(super) struct ConsumerMember {
     pub viewer: Option<TopicViewer>,
     /// The memory of its names and its subscription.
     pub charge: Charge,
+}
+
+impl RosterMember for ConsumerMember {
+    fn id(&self) -> &Arc<str> {
+        &self.id
+    }
+
+    fn instance_id(&self) -> Option<&Arc<str>> {
+        self.instance_id.as_ref()
+    }
 }
 
 impl ConsumerMember {
@@ -116,9 +127,7 @@ pub(super) struct ConsumerStep {
 /// All members, by id.
 #[derive(Debug, Default)]
 pub(super) struct Consumers {
-    members: BTreeMap<Arc<str>, ConsumerMember>,
-    /// Member id by instance id.
-    static_members: BTreeMap<Arc<str>, Arc<str>>,
+    members: Roster<ConsumerMember>,
     /// The partitions that members have or are giving up.
     held: BTreeSet<PartitionId>,
 }
@@ -141,36 +150,25 @@ impl Consumers {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &ConsumerMember> {
-        self.members.values()
+        self.members.iter()
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut ConsumerMember> {
-        self.members.values_mut()
+        self.members.iter_mut()
     }
 
     /// The member with an instance id.
     pub fn static_member(&self, instance_id: &str) -> Option<&ConsumerMember> {
-        self.static_members.get(instance_id).and_then(|id| self.members.get(id))
+        self.members.static_member(instance_id)
     }
 
-    /// The member that a request names.
-    ///
-    /// # Errors
-    /// `FencedInstance` when its instance id belongs to another member, else `UnknownMember`.
+    /// The member that a request names, as in [`Roster::identify`].
     pub fn identify(
         &self,
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<&ConsumerMember, GroupError> {
-        let member = match instance_id {
-            Some(instance_id) => self.static_member(instance_id),
-            None => self.get(member_id),
-        };
-        match member {
-            Some(member) if *member.id == *member_id => Ok(member),
-            Some(_) => Err(GroupError::FencedInstance),
-            None => Err(GroupError::UnknownMember),
-        }
+        self.members.identify(member_id, instance_id)
     }
 
     /// Whether a member waits for partitions that others still have.
@@ -182,19 +180,13 @@ impl Consumers {
     /// Adds a member. One with the same id, which clients choose, is replaced.
     pub fn add(&mut self, member: ConsumerMember) {
         self.remove(&member.id);
-        if let Some(instance_id) = &member.instance_id {
-            self.static_members.insert(instance_id.clone(), member.id.clone());
-        }
         self.held.extend(member.assignment.assigned.iter().chain(&member.assignment.revoking));
-        self.members.insert(member.id.clone(), member);
+        self.members.insert(member);
     }
 
     /// Removes a member. Its partitions are free.
     pub fn remove(&mut self, id: &str) -> Option<ConsumerMember> {
         let member = self.members.remove(id)?;
-        if let Some(instance_id) = &member.instance_id {
-            self.static_members.remove(instance_id);
-        }
         let ConsumerAssignment { assigned, revoking, .. } = &member.assignment;
         assigned.iter().chain(revoking).for_each(|partition| _ = self.held.remove(partition));
         Some(member)

@@ -119,6 +119,7 @@ impl ConsumerGroup {
             protocol: (!self.members.is_empty()).then(|| self.assignor.name().into()),
             leader: None,
             members: self.members.iter().map(stored_member).collect(),
+            application: bytes::Bytes::new(),
         }
     }
 }

@@ -54,7 +54,6 @@
 
 mod assign;
 mod assignor;
-mod changes;
 mod classic_member;
 mod group;
 mod heartbeat;
@@ -74,3 +73,5 @@ pub(crate) mod tests;
 
 pub use assignor::Assignor;
 pub use group::{ConsumerGroup, ConsumerGroupState};
+pub(crate) use heartbeat::rebalance_timeout;
+pub(crate) use members::AWAY_EPOCH;

@@ -6,7 +6,7 @@ use ottla_model::ClientName;
 
 use super::group::ConsumerGroup;
 use super::members::ConsumerMember;
-use crate::action::{GroupAction, StoredDeletion};
+use crate::action::GroupAction;
 use crate::error::GroupError;
 use crate::request::{ConsumerEpoch, GroupDeletion, OffsetCommit, RequestId};
 use crate::response::GroupResponse;
@@ -64,28 +64,11 @@ impl ConsumerGroup {
 
     /// Checks a deletion and stores it. The response follows the write.
     pub(super) fn delete(&mut self, request: RequestId, deletion: GroupDeletion) {
-        let (topics, committed_until) = match deletion {
-            GroupDeletion::Group if !self.can_unload() => {
-                let refused = GroupResponse::Delete(Err(GroupError::NotEmpty));
-                return self.respond(request, refused);
-            }
-            GroupDeletion::Group => {
-                return self.actions.push(GroupAction::Delete(request, StoredDeletion::Group));
-            }
-            GroupDeletion::Offsets(topics) => (topics, None),
-            GroupDeletion::OldOffsets { topics, committed_until } => {
-                (topics, Some(committed_until))
-            }
-        };
+        if deletion == GroupDeletion::Group && !self.can_unload() {
+            return self.respond(request, GroupResponse::Delete(Err(GroupError::NotEmpty)));
+        }
         self.subscriptions.match_stored();
-        let keeps_all = committed_until.is_some() && self.members.is_empty();
-        let (kept, free): (Vec<_>, Vec<_>) =
-            topics.into_iter().partition(|(topic, _)| keeps_all || self.is_subscribed(topic));
-        let deletion = StoredDeletion::Offsets {
-            partitions: free.into_iter().flat_map(|(_, partitions)| partitions).collect(),
-            kept: kept.into_iter().map(|(topic, _)| topic).collect(),
-            committed_until,
-        };
+        let deletion = deletion.without_used(self.is_empty(), |topic| self.is_subscribed(topic));
         self.actions.push(GroupAction::Delete(request, deletion));
     }
 
@@ -98,21 +81,5 @@ impl ConsumerGroup {
     fn is_subscribed(&self, topic: &ClientName) -> bool {
         let is_named = self.members.iter().any(|m| m.subscription.topics.contains(topic.as_str()));
         is_named || self.subscriptions.has_pattern_for(topic)
-    }
-
-    /// Continues after a `GroupAction::Delete` with the outcome of the write. Members may have joined a
-    /// deleted group meanwhile: it continues with them.
-    pub fn deleted(
-        &mut self,
-        request: RequestId,
-        deletion: StoredDeletion,
-        result: Result<(), GroupError>,
-    ) -> Vec<GroupAction> {
-        let kept = match deletion {
-            StoredDeletion::Offsets { kept, .. } => kept,
-            StoredDeletion::Group => Vec::new(),
-        };
-        self.respond(request, GroupResponse::Delete(result.map(|()| kept)));
-        self.take_actions()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_control_api::names::ClientTopic;
 use ottla_model::TopicId;
 
-use crate::topic_catalog::{TopicViewer, ViewingClient};
+use crate::topic_catalog::{GroupTopics, TopicViewer, ViewingClient};
 
 /// Topics that members may see. Members with the same topics share one.
 pub(super) type VisibleTopics = Arc<BTreeSet<TopicId>>;
@@ -35,12 +35,17 @@ impl MatchedPattern {
     }
 
     /// Computes the topics of a member unless they are known. One without a viewer sees those `assumed`, or all.
-    pub fn show(&mut self, viewer: Option<&TopicViewer>, assumed: Option<&BTreeSet<TopicId>>) {
+    pub fn show(
+        &mut self,
+        catalog: &GroupTopics,
+        viewer: Option<&TopicViewer>,
+        assumed: Option<&BTreeSet<TopicId>>,
+    ) {
         if self.visible_to(viewer).is_some() {
             return;
         }
         let is_visible = |topic: &&ClientTopic| match viewer {
-            Some(viewer) => viewer.sees(topic.used_name().as_str()),
+            Some(viewer) => catalog.is_visible(viewer, topic.name.as_str()),
             None => assumed.is_none_or(|assumed| assumed.contains(&topic.id)),
         };
         let ids: BTreeSet<_> = self.topics.iter().filter(is_visible).map(|one| one.id).collect();

@@ -210,7 +210,7 @@ impl Subscriptions {
         for member in members.iter() {
             let regex = member.subscription.regex.as_ref();
             if let Some(pattern) = regex.and_then(|regex| self.patterns.get_mut(regex)) {
-                pattern.show(member.viewer.as_ref(), assumed.as_ref());
+                pattern.show(&self.catalog, member.viewer.as_ref(), assumed.as_ref());
             }
         }
     }
@@ -224,7 +224,7 @@ impl Subscriptions {
         let pattern = subscription.regex.as_ref().and_then(|regex| self.patterns.get_mut(regex));
         subscription.topics.iter().all(|name| self.catalog.is_visible(viewer, name))
             && pattern.is_none_or(|pattern| {
-                pattern.show(Some(viewer), None);
+                pattern.show(&self.catalog, Some(viewer), None);
                 pattern.visible_to(Some(viewer)) == pattern.visible_to(None)
             })
     }

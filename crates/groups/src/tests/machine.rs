@@ -1,4 +1,4 @@
-//! A group of either protocol without a coordinator: the state machine with a manual clock, and a control
+//! A group of any kind without a coordinator: the state machine with a manual clock, and a control
 //! plane that stores what the test lets it.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,6 +25,7 @@ pub const PARTITIONS: i32 = 4;
 pub struct TestMachine {
     pub parts: GroupParts,
     pub machine: GroupMachine,
+    pub topics: Arc<TestTopics>,
     pub now: Instant,
     pub responses: BTreeMap<RequestId, GroupResponse>,
     pub writes: VecDeque<(StoreReason, GroupMetadata)>,
@@ -35,16 +36,20 @@ pub struct TestMachine {
 impl TestMachine {
     /// An empty group, in a cluster with the topic `t`.
     pub fn new(options: GroupOptions) -> Self {
-        let catalog = Arc::new(TestTopics::default());
-        catalog.set(1, "t", PARTITIONS);
+        let topics = Arc::new(TestTopics::default());
+        topics.set(1, "t", PARTITIONS);
         let budget = budget(limits::GROUPS_BYTES_MAX);
         let configs = Arc::new(GroupConfigs::new(options.consumers));
-        let catalog = crate::topic_catalog::GroupTopics { catalog, scope: Default::default() };
+        let catalog = crate::topic_catalog::GroupTopics {
+            catalog: topics.clone(),
+            scope: Default::default(),
+        };
         let parts = GroupParts { id: GroupId::from("g"), options, configs, budget, catalog };
         let now = Instant::now();
         Self {
             machine: GroupMachine::load(parts.clone(), GroupState::default(), now),
             parts,
+            topics,
             now,
             responses: BTreeMap::new(),
             writes: VecDeque::new(),
@@ -61,6 +66,13 @@ impl TestMachine {
         id
     }
 
+    /// Sends a request and lets its writes succeed.
+    pub fn ask(&mut self, request: GroupRequest) -> GroupResponse {
+        let id = self.send(request);
+        self.advance(Duration::ZERO, true);
+        self.responses.remove(&id).expect("answered")
+    }
+
     fn record(&mut self, actions: Vec<GroupAction>) {
         for action in actions {
             match action {
@@ -70,6 +82,9 @@ impl TestMachine {
                 }
                 GroupAction::StoreMetadata(reason, metadata) => {
                     self.writes.push_back((reason, metadata));
+                }
+                GroupAction::StoreOffsets(request, _) => {
+                    self.responses.insert(request, GroupResponse::OffsetCommit(Ok(Vec::new())));
                 }
                 other => panic!("no member asks for {other:?}"),
             }

@@ -26,13 +26,6 @@ fn options(migration: GroupMigration) -> GroupOptions {
 }
 
 impl TestMachine {
-    /// Sends a request and lets its writes succeed.
-    fn ask(&mut self, request: GroupRequest) -> GroupResponse {
-        let id = self.send(request);
-        self.advance(Duration::ZERO, true);
-        self.responses.remove(&id).expect("answered")
-    }
-
     fn join_as(&mut self, join: JoinGroup) -> Result<JoinedGroup, GroupError> {
         match self.ask(GroupRequest::JoinGroup(join)) {
             GroupResponse::JoinGroup(result) => result.map_err(|refused| refused.error),

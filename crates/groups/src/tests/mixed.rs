@@ -388,7 +388,7 @@ impl Walk {
         match phase {
             GroupPhase::Consumer(_) => assert!(newer > 0 || clients.is_empty(), "{phase:?}"),
             GroupPhase::Classic(_) => assert_eq!(newer, 0, "{phase:?}"),
-            GroupPhase::Share(_) => panic!("no client joins a share group"),
+            GroupPhase::Share(_) | GroupPhase::Streams(_) => panic!("no client joins such a group"),
         }
         let is_quiet = matches!(phase.name(), "Stable" | "Empty");
         assert!(is_quiet, "{phase:?}: {clients:#?}");

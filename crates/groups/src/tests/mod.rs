@@ -14,6 +14,7 @@ mod mixed;
 mod moves;
 mod offset_expiry;
 mod scan;
+mod streams;
 mod writes;
 
 use std::collections::BTreeMap;

@@ -51,6 +51,7 @@ async fn store_many(control: &MemoryControl) {
             protocol: None,
             leader: Some("m".into()),
             members: vec![member],
+            application: bytes::Bytes::new(),
         };
         let group = GroupId::from(format!("g{n:04}").as_str());
         let put =

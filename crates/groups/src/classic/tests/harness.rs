@@ -127,7 +127,9 @@ impl TestGroup {
             | GroupResponse::ConsumerHeartbeat(_)
             | GroupResponse::ConsumerLeave(_)
             | GroupResponse::CheckConsumer(_)
-            | GroupResponse::DescribeConsumers(_) => {
+            | GroupResponse::DescribeConsumers(_)
+            | GroupResponse::StreamsHeartbeat(_)
+            | GroupResponse::DescribeStreams(_) => {
                 panic!("no test of the state machine asks for it")
             }
         };

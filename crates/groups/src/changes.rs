@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::action::GroupAction;
 use crate::error::GroupError;
 use crate::request::RequestId;
 use crate::response::{GroupResponse, JoinGroupError};
@@ -48,25 +49,42 @@ impl Changes {
         self.writing.is_some()
     }
 
-    /// Lets a response wait for a change that is not stored.
-    pub fn wait(&mut self, change: u64, request: RequestId, response: GroupResponse) {
+    /// Returns a response whose change is stored. Any other one waits for its change.
+    pub fn respond_after(
+        &mut self,
+        change: u64,
+        request: RequestId,
+        response: GroupResponse,
+    ) -> Option<GroupAction> {
+        if self.is_stored(change) {
+            return Some(GroupAction::Respond(request, response));
+        }
         self.waiting.insert(request, (change, response));
+        None
+    }
+
+    /// The same for a response with a member's whole assignment. If it waits, it returns the refusal of the member's
+    /// former one instead.
+    pub fn respond_with_assignment(
+        &mut self,
+        change: u64,
+        request: RequestId,
+        member_id: &Arc<str>,
+        response: GroupResponse,
+    ) -> Option<GroupAction> {
+        self.respond_after(change, request, response).or_else(|| self.supersede(member_id, request))
     }
 
     /// A response with a member's whole assignment will wait. Ends the wait of its former one, and returns that as
     /// an error: the client repeats its request on a new connection, and nobody reads the old one.
-    pub fn supersede(
-        &mut self,
-        member_id: &Arc<str>,
-        request: RequestId,
-    ) -> Option<(RequestId, GroupResponse)> {
+    fn supersede(&mut self, member_id: &Arc<str>, request: RequestId) -> Option<GroupAction> {
         let former = self.assignments.insert(member_id.clone(), request)?;
         let (_, waited) = self.waiting.remove(&former)?;
         let error = match &waited {
             GroupResponse::SyncGroup(_) => GroupError::RebalanceInProgress,
             _ => GroupError::NotAvailable,
         };
-        Some((former, refused(waited, error)))
+        Some(GroupAction::Respond(former, refused(waited, error)))
     }
 
     /// Begins a write if one is needed and none is in flight.
@@ -99,6 +117,7 @@ impl Changes {
 fn refused(response: GroupResponse, error: GroupError) -> GroupResponse {
     match response {
         GroupResponse::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(error)),
+        GroupResponse::StreamsHeartbeat(_) => GroupResponse::StreamsHeartbeat(Err(error)),
         GroupResponse::ConsumerLeave(_) => GroupResponse::ConsumerLeave(Err(error)),
         GroupResponse::JoinGroup(joined) => {
             let member_id =

@@ -1,0 +1,93 @@
+//! The group's assignment: the target of each member.
+
+use tokio::time::Instant;
+use tracing::info;
+
+use super::group::StreamsGroup;
+use super::members::StreamsMember;
+use super::tasks::all_tasks;
+use super::{assignor, sizes};
+use crate::budget::NO_CLIENT;
+use crate::limits::LARGE_ASSIGNMENT_PARTITIONS;
+
+impl StreamsGroup {
+    /// Makes the next [`StreamsGroup::assign`] compute the targets.
+    pub(super) fn invalidate_targets(&mut self) {
+        self.assignment.computed_with = None;
+    }
+
+    /// Computes the targets if members, tasks or options have changed. The epoch moves if a target changes.
+    pub(super) fn assign(&mut self) {
+        if self.application.follow_topics(&self.parts.catalog) {
+            // The stored members name the partitions of their tasks.
+            self.changes.add();
+            self.invalidate_targets();
+        }
+        let options = &self.options.assignor;
+        let is_current = self.assignment.computed_with.as_ref() == Some(options);
+        if is_current || self.assignment.delay_end.is_some() {
+            return;
+        }
+        self.assignment.computed_with = Some(options.clone());
+        let members: Vec<_> = self.members.roster.iter().map(StreamsMember::for_assignor).collect();
+        let targets = assignor::assign(&self.application.configured.tasks, &members, options);
+        let mut is_changed = false;
+        for (member, target) in self.members.roster.iter_mut().zip(targets) {
+            is_changed |= member.tasks.target != target;
+            if !target.warmup.is_subset(&member.tasks.target.warmup) {
+                member.warmup_since = None;
+            }
+            member.tasks.target = target;
+        }
+        self.charge_targets();
+        if is_changed {
+            self.raise_epoch();
+            info!(
+                group = %self.parts.id, epoch = self.epoch, members = self.member_count(),
+                tasks = self.assignment.tasks, "a Streams group has a new assignment"
+            );
+        }
+    }
+
+    /// Ends the warm-ups of a member that still knows no end offset for them. A client learns the end of a changelog only
+    /// from its records, so never that of an empty one. Its first report may precede its first fetch, so it has two intervals.
+    pub(super) fn limit_warmups(&mut self, now: Instant, member_id: &str) {
+        let Some(member) = self.members.roster.get_mut(member_id) else { return };
+        let warmup = &member.tasks.target.warmup;
+        if warmup.is_empty() {
+            return;
+        }
+        let since = *member.warmup_since.get_or_insert(now);
+        if now.duration_since(since) < self.options.task_offset_interval.saturating_mul(2) {
+            return;
+        }
+        member.offsets.assume_unknown_ends_reached(warmup);
+        if assignor::has_finished_warmup(&member.for_assignor(), &self.options.assignor) {
+            self.invalidate_targets();
+        }
+    }
+
+    /// Begins the next epoch. Members still reach their targets when the number has no room left.
+    pub(super) fn raise_epoch(&mut self) {
+        self.epoch = self.epoch.saturating_add(1);
+        self.changes.add();
+    }
+
+    /// Counts and charges the tasks of all targets.
+    pub(super) fn charge_targets(&mut self) {
+        let targets = self.members.roster.iter().map(|member| &member.tasks.target);
+        let tasks = targets.flat_map(all_tasks).count();
+        self.assignment.tasks = tasks;
+        self.assignment.charge =
+            Some(self.parts.budget.charge(NO_CLIENT, sizes::assigned_tasks(tasks)));
+    }
+
+    /// Whether the next assignment may take long.
+    pub fn is_costly(&self) -> bool {
+        let subtopologies = self.application.configured.tasks.values();
+        let tasks: usize = subtopologies.map(|tasks| tasks.count as usize).sum();
+        // A group that is not ready has no tasks yet, and may have many with the next heartbeat.
+        !self.application.is_ready()
+            || tasks.max(self.assignment.tasks) >= LARGE_ASSIGNMENT_PARTITIONS
+    }
+}
