@@ -11,7 +11,7 @@ use crate::topic_catalog::GroupTopics;
 
 /// An existing topic that a subtopology reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct InputTopic {
+pub(super) struct SubtopologyInput {
     /// Its name in the topology, which may be an alias.
     pub name: Arc<str>,
     pub id: TopicId,
@@ -26,7 +26,7 @@ pub(super) struct StreamsApplication {
     /// The member that requested a shutdown. The request ends when no member runs.
     pub shutdown_by: Option<Arc<str>>,
     /// By subtopology id.
-    inputs: BTreeMap<Arc<str>, Vec<InputTopic>>,
+    inputs: BTreeMap<Arc<str>, Vec<SubtopologyInput>>,
     /// The revision of the topics behind `configured` and `inputs`.
     revision: Option<u64>,
     _charge: Option<Charge>,
@@ -47,7 +47,11 @@ impl StreamsApplication {
         let configured = self.topology.configure(&|name| Some(topics.topic(name)?.partitions));
         let input = |name: &Arc<str>| {
             let topic = topics.topic(name)?;
-            Some(InputTopic { name: name.clone(), id: topic.id, partitions: topic.partitions })
+            Some(SubtopologyInput {
+                name: name.clone(),
+                id: topic.id,
+                partitions: topic.partitions,
+            })
         };
         let inputs_of =
             |part: &Subtopology| (part.id.clone(), part.input_topics().filter_map(input).collect());
@@ -64,7 +68,7 @@ impl StreamsApplication {
     }
 
     /// The topics that have a task's partition.
-    pub fn inputs_of(&self, task: &StreamsTask) -> impl Iterator<Item = &InputTopic> {
+    pub fn inputs_of(&self, task: &StreamsTask) -> impl Iterator<Item = &SubtopologyInput> {
         let topics = self.inputs.get(&task.subtopology).into_iter().flatten();
         topics.filter(|topic| task.partition < topic.partitions)
     }
