@@ -127,6 +127,23 @@ test('a viewer sees what the ACLs allow, and changes nothing', async t => {
   assert.equal(await status(session, 'GET', 'topics'), 401)
 })
 
+test('a streams group shows its tasks, its topology, and why it is not ready', async t => {
+  const page = await openAs(t, 'admin', 'overview')
+  // KafkaJS cannot join a streams group. `daily_work::streams_groups` tests these keys of the API.
+  await page.route('**/v1/group?*', async route => {
+    const group = await (await route.fetch()).json()
+    const tasks = { active: ['0_0', '0_2'], standby: ['0_1'], warmup: ['0_3'] }
+    const members = [{ id: 'member', clientId: 'counter', host: '127.0.0.1', assignment: {}, tasks }]
+    const topics = { sourceTopics: ['orders'], repartitionSourceTopics: [], repartitionSinkTopics: ['by-key'], changelogTopics: ['counts'] }
+    const streams = { notReadyReason: `${MARKUP} is missing`, subtopologies: [{ id: MARKUP, ...topics }] }
+    await route.fulfill({ json: { ...group, protocol: 'streams', state: 'NotReady', members, streams } })
+  })
+  await page.go('groups?group=billing')
+  for (const text of [`No task runs: ${MARKUP} is missing`, 'Warm-up tasks', '0_0, 0_2', '0_1', '0_3', 'by-key', 'counts']) await page.sees(text)
+  await inspect(page, 'streams-group')
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
+})
+
 test('a reset commits its preview, from any broker, and never for a running group', async t => {
   let page
   for (const [url, from, to] of [[consoles[1], '0', '100'], [consoles[0], '100', '40']]) {

@@ -420,6 +420,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="streams_group_not_ready"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaStreamsGroupNotReady, eval_time: 14m}
+      - alertname: OttlaStreamsGroupNotReady
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: streams_group_not_ready}
+            exp_annotations:
+              summary: A Streams application runs no task, because its topics are missing or wrong.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#streams_group_not_ready
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="group_unstable"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaGroupUnhealthy, eval_time: 39m}

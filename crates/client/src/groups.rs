@@ -1,43 +1,37 @@
-//! Questions about consumer groups, for both group protocols and for many groups at once.
+//! Questions about groups, for all group protocols and for many groups at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Buf;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
-    ListGroupsRequest, MetadataRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
-    consumer_group_describe_response, describe_groups_response,
+    ApiVersionsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest, MetadataRequest,
+    OffsetFetchRequest,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Request, StrBytes};
 use ottla_model::{HostPort, counted, printable, shell_word};
 use serde::Serialize;
 
 use crate::cluster::{ClusterClient, broker_addresses, is_transient, refusal};
 use crate::failure::{Failure, FailureKind};
+use crate::group_descriptions::try_describe;
 use crate::kafka::{host_port, topic_name};
 use crate::limits::REQUEST_GROUPS_MAX;
-use crate::share_groups::{deliveries, deliveries_in, has_share_groups, shared};
+use crate::share_groups::{deliveries, deliveries_in};
+use crate::streams_groups::{MemberTaskIds, SubtopologyTopics};
 use crate::topics::{METADATA_VERSION, NamedPartition};
 
 /// The versions of the requests.
 mod version {
-    pub const CONSUMER_GROUP_DESCRIBE: i16 = 0;
-    pub const DESCRIBE_GROUPS: i16 = 5;
     pub const FIND_COORDINATOR: i16 = 4;
     pub const LIST_GROUPS: i16 = 5;
     pub const OFFSET_FETCH: i16 = 8;
-    pub const SHARE_GROUP_DESCRIBE: i16 = 1;
 }
 
 /// The protocol type of groups whose members share partitions, and the name of the protocol of KIP-848.
 pub const CONSUMER: &str = "consumer";
-const CLASSIC: &str = "classic";
-/// Kafka's state of a group that does not exist.
-const DEAD: &str = "Dead";
 
 /// Kafka's code for a group that does not exist.
 pub const UNKNOWN_GROUP: i16 = ResponseError::GroupIdNotFound.code();
@@ -54,7 +48,7 @@ pub struct GroupRow {
     pub protocol_type: String,
     /// The broker that the group's members speak to.
     pub coordinator: i32,
-    /// `classic` or `consumer`, as the clients' `group.protocol`.
+    /// `classic`, `consumer`, `share` or `streams`.
     pub group_protocol: String,
 }
 
@@ -72,6 +66,9 @@ pub struct DescribedMember {
     pub instance: Option<String>,
     /// Its partitions by topic; empty for groups that share something else.
     pub partitions: BTreeMap<String, Vec<i32>>,
+    /// Only in a streams group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tasks: Option<MemberTaskIds>,
 }
 
 /// A group with its members.
@@ -81,6 +78,8 @@ pub struct GroupWithMembers {
     pub row: GroupRow,
     /// Its present members.
     pub members: Vec<DescribedMember>,
+    /// Only of a streams group.
+    pub topology: Option<Vec<SubtopologyTopics>>,
 }
 
 /// The groups of one coordinator, by its id and address.
@@ -222,118 +221,13 @@ pub async fn describe_groups(
     Ok(())
 }
 
-async fn try_describe(
+/// Whether the cluster serves this version of a request. Otherwise the request would close the connection.
+pub(super) async fn serves<R: Request>(
     client: &mut ClusterClient,
-    (id, address): &(i32, HostPort),
-    groups: &[String],
-    described: &mut BTreeMap<String, GroupWithMembers>,
-) -> GroupAttempt<()> {
-    let ids = groups.iter().map(|group| group_id(group));
-    let request = DescribeGroupsRequest::default().with_groups(ids.collect());
-    let response = match client.call_at(address, version::DESCRIBE_GROUPS, &request).await {
-        Ok(response) => response,
-        Err(failure) => return Ok(Err(failure)),
-    };
-    let (mut outcome, mut others) = (Ok(()), Vec::new());
-    for group in response.groups {
-        match attempt(&group.group_id, group.error_code)? {
-            Err(failure) => outcome = Err(failure),
-            // A group of the newer protocol is unknown to this request.
-            Ok(()) if &*group.group_state == DEAD => others.push(group.group_id),
-            Ok(()) => drop(described.insert(group.group_id.to_string(), classic(*id, group))),
-        }
-    }
-    if others.is_empty() {
-        return Ok(outcome);
-    }
-    let request = ConsumerGroupDescribeRequest::default().with_group_ids(others);
-    let response = match client.call_at(address, version::CONSUMER_GROUP_DESCRIBE, &request).await {
-        Ok(response) => response,
-        Err(failure) => return Ok(Err(failure)),
-    };
-    let (others, found): (Vec<_>, Vec<_>) =
-        response.groups.into_iter().partition(|group| group.error_code == UNKNOWN_GROUP);
-    for group in found {
-        match attempt(&group.group_id, group.error_code)? {
-            Err(failure) => outcome = Err(failure),
-            Ok(()) => drop(described.insert(group.group_id.to_string(), consumer(*id, group))),
-        }
-    }
-    if others.is_empty() || !has_share_groups(client).await? {
-        return Ok(outcome);
-    }
-    let request = ShareGroupDescribeRequest::default()
-        .with_group_ids(others.into_iter().map(|group| group.group_id).collect());
-    let response = match client.call_at(address, version::SHARE_GROUP_DESCRIBE, &request).await {
-        Ok(response) => response,
-        Err(failure) => return Ok(Err(failure)),
-    };
-    for group in response.groups.into_iter().filter(|group| group.error_code != UNKNOWN_GROUP) {
-        match attempt(&group.group_id, group.error_code)? {
-            Err(failure) => outcome = Err(failure),
-            Ok(()) => drop(described.insert(group.group_id.to_string(), shared(*id, group))),
-        }
-    }
-    Ok(outcome)
-}
-
-fn classic(coordinator: i32, group: describe_groups_response::DescribedGroup) -> GroupWithMembers {
-    let is_consumer = &*group.protocol_type == CONSUMER;
-    let members = group.members.into_iter().map(|member| DescribedMember {
-        member: member.member_id.to_string(),
-        client: member.client_id.to_string(),
-        host: member.client_host.to_string(),
-        instance: member.group_instance_id.map(|id| id.to_string()),
-        partitions: assigned(&member.member_assignment).filter(|_| is_consumer).unwrap_or_default(),
-    });
-    let row = GroupRow {
-        group: group.group_id.to_string(),
-        state: group.group_state.to_string(),
-        protocol_type: group.protocol_type.to_string(),
-        coordinator,
-        group_protocol: CLASSIC.to_owned(),
-    };
-    GroupWithMembers { row, members: members.collect() }
-}
-
-fn consumer(
-    coordinator: i32,
-    group: consumer_group_describe_response::DescribedGroup,
-) -> GroupWithMembers {
-    let members = group.members.into_iter().map(|member| {
-        let topics = member.assignment.topic_partitions.into_iter();
-        DescribedMember {
-            member: member.member_id.to_string(),
-            client: member.client_id.to_string(),
-            host: member.client_host.to_string(),
-            instance: member.instance_id.map(|id| id.to_string()),
-            partitions: topics.map(|one| (one.topic_name.to_string(), one.partitions)).collect(),
-        }
-    });
-    let row = GroupRow {
-        group: group.group_id.to_string(),
-        state: group.group_state.to_string(),
-        protocol_type: CONSUMER.to_owned(),
-        coordinator,
-        group_protocol: CONSUMER.to_owned(),
-    };
-    GroupWithMembers { row, members: members.collect() }
-}
-
-/// The partitions in a `ConsumerProtocolAssignment`, which every version begins with. A client wrote these bytes, so no
-/// count in them reserves memory.
-fn assigned(mut bytes: &[u8]) -> Option<BTreeMap<String, Vec<i32>>> {
-    let _version = bytes.try_get_i16().ok()?;
-    let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-    for _ in 0..bytes.try_get_i32().ok()? {
-        let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-        let name = String::from_utf8_lossy(bytes.split_off(..length)?);
-        let partitions = topics.entry(name.into_owned()).or_default();
-        for _ in 0..bytes.try_get_i32().ok()? {
-            partitions.push(bytes.try_get_i32().ok()?);
-        }
-    }
-    Some(topics)
+    version: i16,
+) -> Result<bool, Failure> {
+    let apis = client.read(0, &ApiVersionsRequest::default()).await?.api_keys;
+    Ok(apis.iter().any(|api| api.api_key == R::KEY && api.max_version >= version))
 }
 
 /// The committed offsets of groups. Any broker has them. A group that does not exist has none.
@@ -443,16 +337,6 @@ pub fn active_group(group: &str, members: &str) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_assignment_is_read_whole_or_not_at_all() {
-        let bytes = b"\0\x03\0\0\0\x01\0\x01t\0\0\0\x02\0\0\0\x04\0\0\0\x07";
-        assert_eq!(assigned(bytes), Some([("t".to_owned(), vec![4, 7])].into()));
-        for length in 0..bytes.len() {
-            assert_eq!(assigned(&bytes[..length]), None, "{length}");
-        }
-        assert_eq!(assigned(b"\0\0\x7f\xff\xff\xff"), None);
-    }
 
     #[test]
     fn a_suggested_command_keeps_any_group_id_one_argument() {

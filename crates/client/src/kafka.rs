@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    ApiKey, MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
+    MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::delay;
@@ -331,8 +331,7 @@ impl KafkaClient {
             .with_client_id(Some(client_id));
         let mut start = BytesMut::new();
         header.encode(&mut start, R::header_version(version))?;
-        let key = ApiKey::try_from(R::KEY).ok().or_else(|| Api::find(R::KEY).map(|api| api.key));
-        let key = key.expect("a request has the key of an API");
+        let key = Api::find(R::KEY).expect("a request has the key of an API").key;
         let body = MessageCodec::request(key, version).encode(request)?;
         let length = u32::try_from(start.len() + body.len())?.to_be_bytes();
         self.socket.write_all_buf(&mut Buf::chain(&length[..], start).chain(body)).await?;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
 use kafka_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, DescribeShareGroupOffsetsRequest};
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
 use serde::Serialize;
 
 use crate::cluster::ClusterClient;
 use crate::failure::Failure;
-use crate::groups::{DescribedMember, GroupRow, GroupWithMembers, attempt, group_id};
+use crate::groups::{DescribedMember, GroupRow, GroupWithMembers, attempt, group_id, serves};
 use crate::kafka::topic_name;
 use crate::topics::NamedPartition;
 
@@ -42,13 +42,9 @@ pub struct DeliveryFigures {
     pub failed: Option<u64>,
 }
 
-/// Whether the cluster has share groups. Otherwise their requests would close the connection.
+/// Whether the cluster has share groups.
 pub async fn has_share_groups(client: &mut ClusterClient) -> Result<bool, Failure> {
-    let apis = client.read(0, &ApiVersionsRequest::default()).await?.api_keys;
-    Ok(apis.iter().any(|api| {
-        api.api_key == ApiKey::DescribeShareGroupOffsets as i16
-            && api.max_version >= OFFSETS_VERSION
-    }))
+    serves::<DescribeShareGroupOffsetsRequest>(client, OFFSETS_VERSION).await
 }
 
 /// The partitions with a start offset. A group of another kind has none.
@@ -125,6 +121,7 @@ pub(super) fn shared(coordinator: i32, group: DescribedGroup) -> GroupWithMember
             .into_iter()
             .map(|one| (one.topic_name.to_string(), one.partitions))
             .collect(),
+        tasks: None,
     });
     let row = GroupRow {
         group: group.group_id.to_string(),
@@ -133,5 +130,5 @@ pub(super) fn shared(coordinator: i32, group: DescribedGroup) -> GroupWithMember
         coordinator,
         group_protocol: SHARE.to_owned(),
     };
-    GroupWithMembers { row, members: members.collect() }
+    GroupWithMembers { row, members: members.collect(), topology: None }
 }

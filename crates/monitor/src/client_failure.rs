@@ -36,6 +36,9 @@ pub struct ClientFailure {
     pub remedy: String,
 }
 
+/// The name under which brokers note a heartbeat of a streams group that is not ready.
+const STREAMS_NOT_READY: &str = "StreamsGroupNotReady";
+
 /// The usual cause of some errors, and its remedy.
 struct ErrorAdvice {
     errors: &'static [&'static str],
@@ -112,6 +115,17 @@ const ADVICE: &[ErrorAdvice] = &[
         remedy: "give all members the same group.protocol and assignor, or use another group.id",
     },
     ErrorAdvice {
+        errors: &[STREAMS_NOT_READY],
+        cause: "its topics are missing, or have the wrong number of partitions",
+        remedy: "create the source topics, let the application create its internal topics, or \
+                 correct the partitions",
+    },
+    ErrorAdvice {
+        errors: &["StreamsInvalidTopology", "StreamsInvalidTopologyEpoch", "StreamsTopologyFenced"],
+        cause: "its topology is invalid, or not that of its group",
+        remedy: "correct the application, or stop all instances before you change the topology",
+    },
+    ErrorAdvice {
         errors: &["InvalidSessionTimeout", "InvalidTransactionTimeout"],
         cause: "its time-out is out of the broker's bounds",
         remedy: "correct its session.timeout.ms or transaction.timeout.ms",
@@ -172,6 +186,11 @@ impl ClientFailure {
     /// Whether it is the broker's own failure to write the dead letters of a group.
     pub fn is_of_dead_letters(&self) -> bool {
         self.operation == "DeadLetters"
+    }
+
+    /// Whether the client is a member of a streams group that is not ready.
+    pub fn is_of_unready_group(&self) -> bool {
+        self.error == STREAMS_NOT_READY
     }
 
     /// The client for people, as far as it is known.

@@ -4,6 +4,7 @@ mod apply;
 mod groups;
 mod records;
 mod schemas;
+mod streams_groups;
 mod topics;
 
 use std::time::Duration;

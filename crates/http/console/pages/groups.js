@@ -64,12 +64,28 @@ function assigned (topics) {
   return [...topics.slice(0, ASSIGNED_MAX).map(line), more(topics)]
 }
 
+const listed = names => names.slice(0, ASSIGNED_MAX).join(', ') + more(names) || '–'
+
+const TASK_COLUMNS = Object.entries({ 'Active tasks': 'active', 'Standby tasks': 'standby', 'Warm-up tasks': 'warmup' })
+  .map(([title, role]) => [title, member => listed(member.tasks?.[role] ?? [])])
+
+const topicLinks = names => names.length ? [...names.slice(0, ASSIGNED_MAX).map(name => h('p', topicLink(name))), more(names)] : '–'
+
+const topologyCard = (subtopologies, page, refresh) => card('Topology', table([
+  ['Subtopology', part => part.id],
+  ['Sources', part => topicLinks([...part.sourceTopics, ...part.repartitionSourceTopics])],
+  ['Repartitions to', part => topicLinks(part.repartitionSinkTopics)],
+  ['Changelogs', part => topicLinks(part.changelogTopics)]
+], subtopologies.slice(page.skip, page.skip + page.limit)), pager(page, subtopologies.length, refresh))
+
 function oneGroup (id) {
+  const topologyPage = { skip: 0, limit: 25 }
   const [query, memberPage, reset] = [{ group: id, skip: 0, limit: 25 }, { skip: 0, limit: 25 }, h('div.stack')]
   const body = live(async () => {
-    const { protocol, state, coordinator, lag, lagSeconds, topics, members, offsets, history } = await get('group', query)
+    const { protocol, state, coordinator, lag, lagSeconds, topics, members, offsets, history, streams } = await get('group', query)
     if (topics.length && !reset.firstChild) fill(reset, resetCard(id, topics, body.refresh, protocol === 'share'))
     return [
+      streams?.notReadyReason && message('warning', `no task runs: ${streams.notReadyReason}`),
       tiles([
         ['State', stateBadge(state)],
         ['Lag in records', count(lag)],
@@ -85,9 +101,10 @@ function oneGroup (id) {
         ['Client', member => member.clientId],
         ['Host', member => member.host],
         ['Member id', member => h('code', member.id)],
-        ['Partitions', member => assigned(Object.entries(member.assignment))]
+        ...streams ? TASK_COLUMNS : [['Partitions', member => assigned(Object.entries(member.assignment))]]
       ], members.slice(memberPage.skip, memberPage.skip + memberPage.limit), { empty: 'No members.' }),
       pager(memberPage, members.length, body.refresh)),
+      streams && topologyCard(streams.subtopologies, topologyPage, body.refresh),
       card(['Offsets', offsets.total > 0 && command(`ottla group lag ${argument(id)}`)], table([
         ['Topic', one => topicLink(one.topic)],
         ['>Partition', one => one.partition],

@@ -82,6 +82,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("wrong_address", Warning, "ottla node list"),
     ("transaction_stuck", Warning, "ottla txn list --open"),
     ("client_failing", Warning, "ottla client list"),
+    ("streams_group_not_ready", Warning, "ottla group list"),
     ("group_unstable", Warning, "ottla group list"),
     ("group_loses_records", Warning, "ottla group list"),
     ("group_stalled", Warning, "ottla group list"),

@@ -7,6 +7,7 @@ use ottla_telemetry::metrics::SampledValue;
 use super::groups::GroupBasis;
 use super::*;
 use crate::activity::{ConnectedClient, LatencyCounts, MemberChanges};
+use crate::client_failure::ClientFailure;
 
 pub(super) fn options() -> ObserverOptions {
     let [interval, stall_time, transaction_time] = [10, 40, 40].map(Duration::from_secs);
@@ -181,6 +182,26 @@ fn a_group_that_commits_is_reported_only_while_its_lag_grows() {
     assert_eq!(ids(|second| 50 * second), ["group_falling_behind"]);
     assert!(ids(|second| (100 * second - 9_000).max(second)).is_empty(), "a constant lag");
     assert!(ids(|second| second / 30 * 3_000).is_empty(), "seldom commits");
+}
+
+#[test]
+fn a_streams_group_that_is_not_ready_has_one_finding_with_the_reason() {
+    let (_, mut seen) = watch(|_| group("g", 2, 0, 500));
+    assert_eq!(seen.findings[0].id, "group_stalled");
+    let failure = |client_id: &str| ClientFailure {
+        client_id: client_id.to_owned(),
+        error: "StreamsGroupNotReady".to_owned(),
+        resource: "g".to_owned(),
+        detail: "words is missing".to_owned(),
+        seconds: 20,
+        ..ClientFailure::default()
+    };
+    let failures = ["one", "other"].map(|client_id| failure(client_id).explained()).into();
+    seen.activities.insert(1, NodeActivity { failures, ..NodeActivity::default() });
+    let [finding] = &checks::all(&seen, &options())[..] else { panic!("not one finding") };
+    assert_eq!(finding.id, "streams_group_not_ready");
+    assert_eq!(finding.evidence, ["for 20 s: words is missing"]);
+    assert_eq!(finding.command, "ottla group describe g");
 }
 
 #[test]

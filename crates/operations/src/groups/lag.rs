@@ -15,6 +15,7 @@ use ottla_client::groups::{
 };
 use ottla_client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
 use ottla_client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
+use ottla_client::streams_groups::STREAMS;
 use ottla_client::topics::{
     ALIAS_OF_CONFIG, EARLIEST, LATEST, NamedPartition, offsets, visible_configs,
 };
@@ -107,7 +108,8 @@ pub async fn group_lags(
         return Err(without_offsets(client, group).await);
     }
     // Other groups, such as the workers of Kafka Connect, never commit.
-    for row in listed.iter().filter(|row| row.state != EMPTY && row.protocol_type == CONSUMER) {
+    let readers = listed.iter().filter(|row| [CONSUMER, STREAMS].contains(&&*row.protocol_type));
+    for row in readers.filter(|row| row.state != EMPTY) {
         if !with_offsets.contains(&row.group) {
             client.note(&format!("note: {}", members_without_offsets(&row.group)));
         }

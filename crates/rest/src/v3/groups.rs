@@ -94,7 +94,9 @@ impl V3Call {
     /// Its members and its offsets.
     pub async fn group_overview(&self) -> HttpResult<GroupOverview> {
         match self.service.group_overview(self.caller(), self.group_id().into()).await {
-            Ok(overview) if overview.protocol == "share" => Err(self.no_group()),
+            Ok(overview) if matches!(overview.protocol, "share" | "streams") => {
+                Err(self.no_group())
+            }
             Ok(overview) => Ok(overview),
             Err(error) => match error.kind {
                 ServiceErrorKind::Group(cause) => Err(self.group_error(cause)),

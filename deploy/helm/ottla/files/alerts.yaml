@@ -278,6 +278,14 @@ groups:
           summary: Records were deleted before a consumer group committed them.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#group_loses_records
 
+      - alert: OttlaStreamsGroupNotReady
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="streams_group_not_ready"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A Streams application runs no task, because its topics are missing or wrong.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#streams_group_not_ready
+
       - alert: OttlaGroupUnhealthy
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"group_unstable|group_falling_behind"}) > 0
         for: 30m

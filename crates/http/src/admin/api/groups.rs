@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_groups::GroupError;
+use ottla_groups::streams::StreamsGroupDescription;
 use ottla_model::{AclOperation, ResourceType, TopicId};
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::{GroupFigures, GroupPast, LagPoint, seconds_since};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::list::{ApiList, ListQuery, PageLimit};
+use super::streams_groups::{StreamsDetail, TaskDetail};
 use super::table::NoFields;
 use super::{ApiCall, ApiResult, only};
 
@@ -57,7 +59,7 @@ pub(super) struct GroupStanding {
     id: String,
     /// Kafka's name of its state, such as `Stable`; null if that is unknown.
     state: Option<&'static str>,
-    /// `classic`, `consumer` or `share`; null if that is unknown.
+    /// `classic`, `consumer`, `share` or `streams`; null if that is unknown.
     protocol: Option<&'static str>,
     members: u32,
     /// The number of topics in which it has offsets.
@@ -88,7 +90,7 @@ pub(super) struct GroupQuery {
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct GroupDetail {
-    /// `classic`, `consumer` or `share`.
+    /// `classic`, `consumer`, `share` or `streams`.
     protocol: &'static str,
     /// Kafka's name of its state, such as `Stable`; null if its coordinator does not answer.
     state: Option<&'static str>,
@@ -105,6 +107,8 @@ pub(super) struct GroupDetail {
     offsets: ApiList<OffsetDetail>,
     /// Empty if the user may not describe all its topics.
     history: Vec<LagPoint>,
+    /// Null unless it is a streams group whose coordinator answers, and whose topics the user may describe.
+    streams: Option<StreamsDetail>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -115,6 +119,8 @@ struct MemberDetail {
     host: String,
     /// Its partitions by topic.
     assignment: BTreeMap<String, Vec<i32>>,
+    /// Null unless the group has `streams`.
+    tasks: Option<TaskDetail>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -222,10 +228,21 @@ async fn state_of(
         match group.protocol {
             "share" => Some(if group.members.is_empty() { "Empty" } else { "Stable" }),
             "consumer" => Some(groups.summarize(id.into()).await.ok()?.phase.name()),
+            "streams" => Some(streams_of(service, caller, id).await?.state.name()),
             _ => Some(only(groups.describe(vec![id.into()]).await.0).ok()?.state.name()),
         }
     };
     timeout(STATE_TIME_MAX, Box::pin(asked)).await.ok()?
+}
+
+async fn streams_of(
+    service: &Service,
+    caller: &Caller,
+    id: &str,
+) -> Option<StreamsGroupDescription> {
+    let groups = service.groups(caller);
+    let asked = Box::pin(groups.describe_streams(vec![id.into()]));
+    only(timeout(STATE_TIME_MAX, asked).await.ok()?.0).ok()
 }
 
 pub(super) async fn delete_group(call: &ApiCall, removal: GroupToDelete) -> ApiResult<NoFields> {
@@ -241,7 +258,15 @@ pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<Gr
         service.access(&caller).scope().stored(ResourceType::Group, &query.group).into_owned();
     let past: GroupPast = call.reporter().await?.observed(ObservedPart::Group(stored)).await?;
     let offsets = offsets_of(&group, &past);
-    let state = state_of(&service, &caller, &query.group, &group).await;
+    let (state, streams) = if group.protocol == "streams" {
+        let streams = streams_of(&service, &caller, &query.group).await;
+        (streams.as_ref().map(|streams| streams.state.name()), streams)
+    } else {
+        (state_of(&service, &caller, &query.group, &group).await, None)
+    };
+    let live_members = streams.iter().flat_map(|streams| &streams.members);
+    let tasks: BTreeMap<&str, _> =
+        live_members.map(|member| (&*member.member_id, &member.assigned)).collect();
     let groups = service.groups(&caller);
     let coordinators = groups.real_coordinators();
     let coordinator = groups.route_to(&coordinators, &ClientName::from(&*query.group));
@@ -251,6 +276,7 @@ pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<Gr
             client_id: member.client_id.to_string(),
             host: member.client_host.trim_start_matches('/').to_owned(),
             assignment,
+            tasks: tasks.get(&*member.member_id).copied().map(TaskDetail::new),
         });
     Ok(GroupDetail {
         protocol: group.protocol,
@@ -262,6 +288,7 @@ pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<Gr
         members: members.collect(),
         offsets: ApiList::page(offsets.into_iter(), query.skip, query.limit),
         history: if group.has_hidden_topics { Vec::new() } else { past.history.into() },
+        streams: streams.as_ref().map(StreamsDetail::new),
     })
 }
 

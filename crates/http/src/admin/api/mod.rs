@@ -31,6 +31,7 @@ mod schemas;
 mod security;
 mod security_changes;
 mod sources;
+mod streams_groups;
 mod table;
 mod tables;
 mod topic_changes;

@@ -1,11 +1,13 @@
 //! Checks of groups and transactions.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use ottla_model::{printable, quoted, shell_word};
 
 use super::failures::failures;
 use crate::activity::MemberChanges;
+use crate::client_failure::ClientFailure;
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
 use crate::observer::groups::ObservedGroup;
@@ -49,6 +51,24 @@ fn waiting_groups(seen: &Observation) -> impl Iterator<Item = String> {
             offset.surveyed.partition.index.0
         ))
     })
+}
+
+/// Streams groups whose members keep getting a status instead of tasks.
+pub(super) fn unready_groups(seen: &Observation) -> Vec<Finding> {
+    let found = unready_by_group(seen).into_iter().map(|(id, failure)| {
+        let message = format!("streams group {} runs no task: {}", quoted(id), failure.cause);
+        let evidence = format!("for {} s: {}", failure.seconds, printable(&failure.detail));
+        Finding::new("streams_group_not_ready", None, message, &failure.remedy)
+            .with_evidence([evidence])
+            .with_command(command("group describe", id, "group list"))
+    });
+    found.take(FINDINGS_PER_ID_MAX).collect()
+}
+
+/// The failure of one member for each such group.
+fn unready_by_group(seen: &Observation) -> BTreeMap<&str, &ClientFailure> {
+    let unready = failures(seen).filter(|failure| failure.is_of_unready_group());
+    unready.map(|failure| (failure.resource.as_str(), failure)).collect()
 }
 
 pub(super) fn unstable_groups(seen: &Observation) -> Vec<Finding> {
@@ -181,6 +201,9 @@ pub(super) fn stalled_groups(seen: &Observation) -> Vec<Finding> {
     };
     let mut stalled: Vec<_> =
         seen.groups.by_id.values().filter_map(|group| Some((worst_lag(group)?, group))).collect();
+    // A restart of its members does not help a group that is not ready.
+    let unready = unready_by_group(seen);
+    stalled.retain(|(_, group)| !unready.contains_key(group.figures.id.as_str()));
     stalled.sort_by_key(|(lag, group)| Reverse((group.figures.members > 0, *lag)));
     stalled
         .into_iter()

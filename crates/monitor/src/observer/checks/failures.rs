@@ -11,7 +11,7 @@ use crate::observer::Observation;
 
 pub(super) fn failing_clients(seen: &Observation) -> Vec<Finding> {
     by_client(seen, "client_failing", |failure| {
-        !failure.is_throttle() && !failure.is_of_dead_letters()
+        !failure.is_throttle() && !failure.is_of_dead_letters() && !failure.is_of_unready_group()
     })
 }
 

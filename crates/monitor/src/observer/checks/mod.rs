@@ -42,6 +42,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         namespaces::at_hard_limits(seen),
         namespaces::beyond_soft_limits(seen),
         failures::throttled_clients(seen),
+        consumers::unready_groups(seen),
         consumers::unstable_groups(seen),
         consumers::overtaken_groups(seen),
         [consumers::stalled_groups(seen), consumers::groups_with_unread_partitions(seen)].concat(),

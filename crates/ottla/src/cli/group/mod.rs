@@ -53,6 +53,8 @@ pub enum GroupCommand {
         node: NodeArgs,
     },
     /// Show a group's state, its members and their assigned partitions.
+    ///
+    /// A streams group has its topology, and each member's active, standby and warm-up tasks.
     Describe {
         #[command(flatten)]
         group: GroupArg,

@@ -1,0 +1,159 @@
+//! A streams group in `ottla group`, `ottla doctor` and `/v1`.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use kafka_protocol::ResponseError;
+use ottla_env::delay;
+use ottla_tests::ottla::Ottla;
+use ottla_tests::raw::RawClient;
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Scratch, http, topic};
+use ottla_wire::messages::{
+    StreamsGroupHeartbeatRequest, WireInternalTopic, WireSubtopology, WireTopology,
+};
+use serde_json::{Value, json};
+
+use super::Operator;
+
+/// The only member of the group `counter`, which counts the topic `words`.
+struct CountingMember {
+    client: RawClient,
+    next: StreamsGroupHeartbeatRequest,
+}
+
+impl CountingMember {
+    async fn join(node: &Ottla) -> Result<Self> {
+        let subtopology = WireSubtopology {
+            subtopology_id: "0".into(),
+            source_topics: vec!["words".into()],
+            state_changelog_topics: vec![WireInternalTopic {
+                name: "counts".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let next = StreamsGroupHeartbeatRequest {
+            group_id: "counter".into(),
+            member_id: "member".into(),
+            process_id: Some("process".into()),
+            rebalance_timeout_ms: 300_000,
+            topology: Some(WireTopology { epoch: 0, subtopologies: vec![subtopology] }),
+            active_tasks: Some(Vec::new()),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..Default::default()
+        };
+        let mut member = Self { client: RawClient::connect(&node.bootstrap()).await?, next };
+        let wait = Wait::new("the join", SOON);
+        while member.next.member_epoch == 0 {
+            member.beat().await?;
+            wait.pause().await?;
+        }
+        Ok(member)
+    }
+
+    /// Sends a heartbeat. The next one reports the assigned tasks as owned.
+    async fn beat(&mut self) -> Result<()> {
+        let response = self.client.call(0, &self.next).await?;
+        if ResponseError::try_from_code(response.error_code)
+            .is_some_and(|error| error.is_retriable())
+        {
+            return Ok(());
+        }
+        ensure!(response.error_code == 0, "{response:?}");
+        self.next.topology = None;
+        self.next.member_epoch = response.member_epoch;
+        self.next.active_tasks = response.active_tasks.or(self.next.active_tasks.take());
+        Ok(())
+    }
+
+    async fn leave(mut self) -> Result<()> {
+        self.next.member_epoch = -1;
+        self.beat().await
+    }
+}
+
+async fn page(node: &Ottla) -> Result<Value> {
+    let (status, body) = http::get(node.admin_port(), "/v1/group?group=counter").await?;
+    ensure!(status == 200, "{status}: {body}");
+    Ok(serde_json::from_str(&body)?)
+}
+
+#[tokio::test]
+async fn a_streams_group_shows_its_topology_and_tasks_and_is_reset_and_deleted() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("daily-streams-groups")?;
+    let node = Ottla::start_new(&scratch).await?;
+    let operator = Operator { bootstrap: node.bootstrap() };
+    let mut member = CountingMember::join(&node).await?;
+    let text = operator.ask("group describe counter").await?;
+    ensure!(text.contains("NotReady") && text.contains("topics exist: counts, words;"), "{text}");
+    let unready = page(&node).await?;
+    let reason = unready["streams"]["notReadyReason"].as_str().unwrap_or_default();
+    ensure!(unready["state"] == "NotReady" && reason.contains("words"), "{unready:#}");
+
+    topic::create(&node.bootstrap(), "words", 2).await?;
+    let tasks = json!({"active": ["0_0", "0_1"], "standby": [], "warmup": []});
+    let wait = Wait::new("the assignment", SOON);
+    while page(&node).await?["members"][0]["tasks"] != tasks {
+        member.beat().await?;
+        wait.pause().await?;
+    }
+    member.beat().await?;
+    let topology = json!([{
+        "id": "0", "sourceTopics": ["words"], "changelogTopics": ["counts"],
+        "repartitionSourceTopics": [], "repartitionSinkTopics": []
+    }]);
+    ensure!(
+        page(&node).await?["streams"] == json!({"notReadyReason": null, "subtopologies": topology})
+    );
+    let described: Value =
+        serde_json::from_str(&operator.ask("group describe counter -o json").await?)?;
+    let (group, first) = (&described["group"], &described["items"][0]);
+    ensure!(group["state"] == "Stable" && group["topology"] == topology, "{described:#}");
+    ensure!(first["tasks"] == tasks && first["partitions"] == json!({"words": [0, 1]}), "{first}");
+    let text = operator.ask("group describe counter").await?;
+    ensure!(text.contains("WARM-UP") && text.contains("0_0,0_1"), "{text}");
+    let listed = operator.ask("group list").await?;
+    ensure!(
+        listed.lines().any(|row| row.starts_with("counter") && row.ends_with("streams")),
+        "{listed}"
+    );
+
+    let reset = "group reset-offsets counter --topic words --to earliest --yes";
+    for change in [reset, "group delete counter --yes"] {
+        let (_, errors) = operator.run(change, b"", 1).await?;
+        ensure!(errors.contains("is active, with 1 member"), "{errors}");
+    }
+    member.leave().await?;
+    operator.ask(reset).await?;
+    let lag: Value = serde_json::from_str(&operator.ask("group lag counter -o json").await?)?;
+    ensure!(lag["items"][1]["topic"] == "words" && lag["items"][1]["committed"] == 0, "{lag:#}");
+    operator.ask("group delete counter --yes").await?;
+    operator.run("group describe counter", b"", 4).await?;
+    drop(node);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn the_doctor_says_why_a_streams_group_stays_not_ready() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("daily-streams-not-ready")?;
+    let node = Ottla::start_new(&scratch).await?;
+    let mut member = CountingMember::join(&node).await?;
+    let series = r#"ottla_findings{id="streams_group_not_ready",severity="warning"} 1"#;
+    let wait = Wait::new("the finding", SOON);
+    while !http::get(node.admin_port(), "/metrics").await?.1.contains(series) {
+        member.beat().await?;
+        wait.pause().await?;
+        delay(Duration::from_secs(1)).await;
+    }
+    let (_, findings, _) = node.run_beside("doctor").await?;
+    ensure!(findings.contains("runs no task") && findings.contains("words"), "{findings}");
+    drop(node);
+    scratch.done();
+    Ok(())
+}
