@@ -15,6 +15,7 @@ mod operator;
 mod spare_ids;
 mod store_away;
 mod upgrade;
+mod upgrade_plan;
 mod zone_cut_off;
 
 use std::time::Duration;

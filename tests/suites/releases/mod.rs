@@ -3,6 +3,7 @@
 mod data_set;
 mod features;
 mod migration;
+mod plans;
 
 use anyhow::{Result, ensure};
 use ottla_tests::Scratch;
