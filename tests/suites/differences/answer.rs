@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 /// Fields that differ between any two servers, or between two runs.
-const NOT_COMPARED: [&str; 32] = [
+const NOT_COMPARED: [&str; 33] = [
     "broker_port",
     "cluster_id",
     "controller_id",
+    "endpoint_information_epoch",
     "expiry_timestamp",
     "expiry_timestamp_ms",
     "finalized_features_epoch",
@@ -38,11 +39,12 @@ const NOT_COMPARED: [&str; 32] = [
     "usable_bytes",
 ];
 /// Texts for people. Their words do not count, but a client may see a difference between none and an empty one.
-const TEXTS: [&str; 5] = [
+const TEXTS: [&str; 6] = [
     "acknowledge_error_message",
     "error_message",
     "error_string",
     "documentation",
+    "status_detail",
     "batch_index_error_message",
 ];
 /// The fields that tell the elements of a list apart.

@@ -4,15 +4,16 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use kafka_protocol::messages::{
-    ApiKey, FetchRequest, FetchResponse, ProduceRequest, ResponseHeader, ShareFetchResponse,
+    DeleteGroupsResponse, FetchRequest, FetchResponse, ProduceRequest, ResponseHeader,
+    ShareFetchResponse, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_tests::topic;
-use ottla_wire::apis::Api;
-use ottla_wire::codec::MessageCodec;
+use ottla_wire::apis::{Api, ApiKey};
+use ottla_wire::codec::{ERROR_MESSAGE, MessageCodec};
 use ottla_wire::shape::Variation;
 use uuid::Uuid;
 
@@ -24,6 +25,8 @@ pub const TOPIC: &str = "orders";
 pub const WRITTEN: &str = "written";
 /// A topic whose records need keys.
 pub const COMPACTED: &str = "compacted";
+/// The topic with the committed offsets.
+pub const OFFSETS: &str = "__consumer_offsets";
 /// A topic that does not exist.
 pub const MISSING: &str = "missing";
 
@@ -82,6 +85,7 @@ where
                 MessageCodec::response(api::<R>(), version).decode(&mut frame)?;
             clear_leader_epochs(&mut response);
             omit_idle_partitions(&mut response);
+            clear_added_fields(&mut response);
             Ok(format!("{response:#?}"))
         },
     }
@@ -138,6 +142,17 @@ fn omit_idle_partitions(response: &mut dyn Any) {
     });
 }
 
+/// Topic ids and the words of messages do not count, also where they are among the tagged fields.
+fn clear_added_fields(response: &mut dyn Any) {
+    if let Some(committed) = response.downcast_mut::<TxnOffsetCommitResponse>() {
+        committed.topics.iter_mut().for_each(|topic| topic.unknown_tagged_fields.clear());
+    } else if let Some(deleted) = response.downcast_mut::<DeleteGroupsResponse>() {
+        for fields in deleted.results.iter_mut().map(|result| &mut result.unknown_tagged_fields) {
+            fields.extend(ERROR_MESSAGE.get(fields).map(|_| ERROR_MESSAGE.with(text("a text"))));
+        }
+    }
+}
+
 /// A text in a message.
 pub fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
@@ -151,7 +166,8 @@ pub fn own_name(name: &str, version: i16) -> String {
 /// Stands for the id of a topic in a request: each server gets its own id there.
 pub fn id_of(topic: &str) -> Uuid {
     let mut id = [b'-'; 16];
-    id[..topic.len()].copy_from_slice(topic.as_bytes());
+    // The last byte stays, so that the id is no part of a long name.
+    id[..15].iter_mut().zip(topic.bytes()).for_each(|(place, byte)| *place = byte);
     Uuid::from_bytes(id)
 }
 
@@ -178,6 +194,16 @@ impl Case {
     /// Repeats the question until the brokers know of the change before it.
     pub fn after_change(self) -> Self {
         Self { follows_change: true, ..self }
+    }
+
+    /// Leaves out the versions before `first`, which would drop a field of the question.
+    pub fn since(self, first: i16) -> Self {
+        let encode = self.encode;
+        let encode: Encode = Box::new(move |version, member| {
+            ensure!(version >= first, "version {version} lacks a field");
+            encode(version, member)
+        });
+        Self { encode, ..self }
     }
 
     /// Asks on the connection that share sessions end with.

@@ -96,13 +96,21 @@ impl Comparison {
         for (version, bodies) in requests {
             let deadline = Instant::now() + LEARNT_WITHIN;
             let mut differences = self.differences(case, case.name, version, &bodies).await?;
-            while case.follows_change && !differences.is_empty() && Instant::now() < deadline {
+            while case.follows_change
+                && !self.are_known(case, &differences)
+                && Instant::now() < deadline
+            {
                 delay(Duration::from_millis(50)).await;
                 differences = self.differences(case, case.name, version, &bodies).await?;
             }
             self.note(case, case.name, version, differences);
         }
         Ok(())
+    }
+
+    fn are_known(&self, case: &Case, differences: &[String]) -> bool {
+        let line = |difference| format!("{} {} {difference}", case.api(), case.name);
+        differences.iter().all(|difference| self.known.contains(&line(difference)))
     }
 
     /// Asks a question in every version with each of its fields changed. Differences that the question has without a

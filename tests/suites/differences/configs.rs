@@ -1,11 +1,14 @@
 //! Questions about the configs of topics, brokers, groups and clients.
 
+use std::fs;
+
 use kafka_protocol::messages::alter_configs_request as alter;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request as incremental;
 use kafka_protocol::messages::{
     AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
+use ottla_tests::root;
 
 use super::case::{Case, TOPIC, case, text};
 
@@ -20,6 +23,19 @@ const OF_CONSUMERS: [&str; 3] = [
     "consumer.session.timeout.ms",
     "consumer.heartbeat.interval.ms",
     "consumer.assignment.interval.ms",
+];
+
+/// The configs of a Streams group, but for the delay that the test sets.
+const OF_STREAMS: [&str; 9] = [
+    "streams.acceptable.recovery.lag",
+    "streams.assignment.interval.ms",
+    "streams.assignor.name",
+    "streams.heartbeat.interval.ms",
+    "streams.num.standby.replicas",
+    "streams.num.warmup.replicas",
+    "streams.rack.aware.assignment.tags",
+    "streams.session.timeout.ms",
+    "streams.task.offset.interval.ms",
 ];
 
 /// The configs of a broker that each server gets from its test: addresses, folders, and those of a small cluster.
@@ -38,12 +54,12 @@ const OF_THE_TEST: [&str; 9] = [
 /// The beginnings of the configs that show Ottla's own settings of security. Kafka's defaults describe those of Java,
 /// and it shows those of its authorizer only when it has one.
 const OF_SECURITY: [&str; 5] =
-    ["allow.everyone.", "listener.security.", "sasl.", "ssl.", "super.users"];
+    ["allow.everyone.", "listener.security.", "sasl.enabled.", "ssl.", "super.users"];
 
 /// The other configs of a broker that Ottla shows. It has no more: the page says so.
-fn of_brokers() -> Vec<&'static str> {
-    let rows = include_str!("../../../docs/reference/broker-configs.md").lines();
-    rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next())
+fn of_brokers(page: &str) -> Vec<&str> {
+    page.lines()
+        .filter_map(|row| row.strip_prefix("| `")?.split('`').next())
         .filter(|name| !OF_THE_TEST.contains(name))
         .filter(|name| !OF_SECURITY.iter().any(|beginning| name.starts_with(beginning)))
         .collect()
@@ -57,15 +73,16 @@ pub fn cases() -> Vec<Case> {
         .collect()
 }
 
+fn describe(kind: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsRequest {
+    let keys = keys.map(|keys| keys.iter().map(|key| text(key)).collect());
+    let resource = DescribeConfigsResource::default().with_resource_type(kind);
+    let resource = resource.with_resource_name(text(name)).with_configuration_keys(keys);
+    DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_synonyms(false)
+}
+
 fn described_and_altered() -> Vec<Case> {
-    let describe = |kind, name: &str, keys: Option<&[&str]>| {
-        let keys = keys.map(|keys| keys.iter().map(|key| text(key)).collect());
-        let resource = DescribeConfigsResource::default().with_resource_type(kind);
-        let resource = resource.with_resource_name(text(name)).with_configuration_keys(keys);
-        DescribeConfigsRequest::default()
-            .with_resources(vec![resource])
-            .with_include_synonyms(false)
-    };
+    let page = fs::read_to_string(root().join("docs/reference/broker-configs.md"))
+        .expect("the checkout has its reference pages");
     let alter = |kind, name: &str, config: &str, value: Option<&str>| {
         let config =
             alter::AlterableConfig::default().with_name(text(config)).with_value(value.map(text));
@@ -78,7 +95,7 @@ fn described_and_altered() -> Vec<Case> {
         case("some of a topic", describe(OF_TOPIC, TOPIC, Some(&["retention.ms", "unknown"]))),
         case("a missing topic", describe(OF_TOPIC, "missing", None)),
         case("an invalid topic", describe(OF_TOPIC, "a b", None)),
-        case("a broker", describe(OF_BROKER, "1", Some(&of_brokers()))),
+        case("a broker", describe(OF_BROKER, "1", Some(&of_brokers(&page)))),
         case("an unknown broker", describe(OF_BROKER, "77", None)),
         case("a broker without a number", describe(OF_BROKER, "one", None)),
         case("all brokers", describe(OF_BROKER, "", None)),
@@ -86,6 +103,7 @@ fn described_and_altered() -> Vec<Case> {
         case("client metrics without a name", describe(OF_CLIENT_METRICS, "", None)),
         case("an unknown type", describe(99, "x", None)),
         case("some of a group", describe(OF_GROUP, "readers", Some(&OF_CONSUMERS))),
+        case("some of a Streams group", describe(OF_GROUP, "readers", Some(&OF_STREAMS))),
         case("a group without a name", describe(OF_GROUP, "", Some(&OF_CONSUMERS))),
         case("of a topic", alter(OF_TOPIC, TOPIC, "retention.ms", Some("60000"))).varied(),
         case("of a missing topic", alter(OF_TOPIC, "missing", "retention.ms", Some("60000"))),
@@ -187,5 +205,37 @@ fn incremental_configs_of_clients() -> Vec<Case> {
             "a group without a name",
             change(OF_GROUP, "", &[(SET, OF_CONSUMERS[0], Some("50000"))]),
         ),
+    ]
+}
+
+/// Configs are set for one broker and for all, and described with their synonyms.
+pub fn of_one_broker() -> Vec<Case> {
+    const KERBEROS: &str = "sasl.kerberos.min.time.before.relogin";
+    const BACKOFF: &str = "log.cleaner.backoff.ms";
+    let check = |broker, name, value| incremental(OF_BROKER, broker, &[(SET, name, Some(value))]);
+    let set = |broker, name, value| check(broker, name, value).with_validate_only(false);
+    let shown = |broker| {
+        describe(OF_BROKER, broker, Some(&[KERBEROS, BACKOFF])).with_include_synonyms(true)
+    };
+    let delete = incremental(OF_BROKER, "1", &[(DELETE, BACKOFF, None)]).with_validate_only(false);
+    vec![
+        case("Kerberos for a broker", set("1", KERBEROS, "58000")),
+        case("Kerberos for all brokers", check("", KERBEROS, "58000")),
+        case("a config of all brokers", set("", BACKOFF, "16000")),
+        case("the same for one broker", set("1", BACKOFF, "17000")),
+        case("changed ones of a broker", shown("1")).after_change(),
+        case("changed ones of all brokers", shown("")).after_change(),
+        case("a deletion for one broker", delete),
+        case("a deleted one of a broker", shown("1")).after_change(),
+        case("a malformed number of a broker", check("1", BACKOFF, "soon")),
+        case("threads of a listener", check("1", "listener.name.outer.num.network.threads", "4")),
+        case("a key store", check("1", "ssl.keystore.password", "secret")),
+        case(
+            "a key store of a listener",
+            check("1", "listener.name.outer.ssl.keystore.type", "PEM"),
+        ),
+        case("connections of a broker", check("1", "max.connections", "1000")),
+        case("retention of a broker", check("1", "log.retention.ms", "60000")),
+        case("a config of a plug-in", check("1", "my.plugin.password", "secret")),
     ]
 }

@@ -27,7 +27,7 @@ fn group(name: &str) -> GroupId {
 }
 
 /// The field that names a topic from version 10 on. Earlier versions ignore it.
-fn with_id(topic: &str) -> TaggedFields {
+pub fn with_id(topic: &str) -> TaggedFields {
     [TOPIC_ID.with(id_of(topic).as_u128().cast_signed())].into()
 }
 

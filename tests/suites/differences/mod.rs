@@ -20,11 +20,13 @@ mod documentation;
 mod groups;
 mod logins;
 mod members;
+mod offsets_topic;
 mod records;
 mod rights;
 mod security;
 mod server;
 mod share;
+mod streams;
 mod transactions;
 mod versions;
 
@@ -50,7 +52,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
     let scratch = Scratch::new("differences")?;
     // The first member of a group does not wait for others. Kafka's own topics leave room for others in a page of partitions.
     let settings = "group.initial.rebalance.delay.ms=0\ntransaction.state.log.num.partitions=1\n\
-        share.coordinator.state.topic.num.partitions=1\n";
+        share.coordinator.state.topic.num.partitions=1\ngroup.streams.initial.rebalance.delay.ms=0\n";
     let kafka = Kafka::start_short_lived(&scratch, &[], settings).await?;
     let ottla = Ottla::new(&scratch, "ottla")?;
     let mut ottla = ottla.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms");
@@ -62,12 +64,14 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
     let known = fs::read_to_string(root().join(KNOWN))?;
     let mut comparison = Comparison::new(of_kafka, of_ottla, &known);
     let cases = [
+        offsets_topic::of_empty_topic(),
         admin::cases(),
         configs::cases(),
         groups::cases(),
         records::cases(),
         security::cases(),
         security::tokens(),
+        security::of_nodes(),
         consumers::cases(),
         transactions::cases(),
     ];
@@ -88,6 +92,10 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
     }
     transactions::ask_through_life(&mut comparison).await?;
     share::ask_all(&mut comparison).await?;
+    streams::ask_all(&mut comparison).await?;
+    for case in [offsets_topic::of_readers(), configs::of_one_broker()].iter().flatten() {
+        comparison.ask(case).await?;
+    }
     let report = comparison.report(KNOWN)?;
     ensure!(report.is_empty(), "{report}");
     comparison.check_all_varied()?;

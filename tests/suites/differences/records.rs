@@ -98,16 +98,16 @@ fn read() -> Vec<Case> {
     ]
 }
 
+/// Looks up an offset in one partition.
+pub fn list(name: &str, partition: i32, timestamp: i64) -> ListOffsetsRequest {
+    let partition =
+        ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(timestamp);
+    let topic =
+        ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(vec![partition]);
+    ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic])
+}
+
 fn offsets() -> Vec<Case> {
-    let list = |name: &str, partition, timestamp| {
-        let partition = ListOffsetsPartition::default()
-            .with_partition_index(partition)
-            .with_timestamp(timestamp);
-        let topic = ListOffsetsTopic::default()
-            .with_name(topic_name(name))
-            .with_partitions(vec![partition]);
-        ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic])
-    };
     let of_epoch = |partition, epoch| {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(partition)

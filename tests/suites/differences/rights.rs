@@ -12,7 +12,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    ApiKey, BrokerId, CreateDelegationTokenRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    BrokerId, CreateDelegationTokenRequest, CreateTopicsRequest, DeleteTopicsRequest,
     DescribeClusterRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest,
     DescribeTopicPartitionsRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest,
     MetadataRequest, TransactionalId,
@@ -28,9 +28,10 @@ use ottla_tests::kafka::Kafka;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::topic_name;
 use ottla_tests::{Scratch, ports, root};
+use ottla_wire::apis::ApiKey;
 
 use super::acls::{self, ANY, acl};
-use super::case::{Case, MISSING, TOPIC, case, fetch, id_of, text};
+use super::case::{Case, MISSING, OFFSETS, TOPIC, case, fetch, id_of, text};
 use super::comparison::Comparison;
 use super::server::Server;
 use super::{
@@ -132,6 +133,7 @@ async fn ask_as_users(comparison: &mut Comparison, users: &[String]) -> Result<(
     let usual = usual.into_iter().chain([
         security::cases(),
         security::tokens(),
+        security::of_nodes(),
         consumers::cases(),
         transactions::cases(),
     ]);
@@ -158,8 +160,9 @@ async fn ask_as_users(comparison: &mut Comparison, users: &[String]) -> Result<(
     let create = case("a topic", create.with_timeout_ms(50_000));
     comparison.ask_as_each(users, &case("a topic", delete), Some(&create)).await?;
     super::share::prepare(comparison).await?;
-    for case in &super::share::single() {
-        comparison.ask_as_each(users, case, None).await?;
+    let of_streams = super::streams::single().into_iter().chain(super::streams::refused());
+    for case in super::share::single().into_iter().chain(of_streams) {
+        comparison.ask_as_each(users, &case, None).await?;
     }
     Ok(())
 }
@@ -219,7 +222,7 @@ fn of_topics() -> Vec<Case> {
         case("all topics", MetadataRequest::default().with_topics(None)),
         case("an id", by_id(TOPIC)),
         case("an unknown id", by_id(MISSING)),
-        case("the offsets topic", named("__consumer_offsets")),
+        case("the offsets topic", named(OFFSETS)),
         case("an invalid name that may be created", named("a b")),
         case("all topics", all),
         case("an unknown id", delete),

@@ -14,6 +14,8 @@ use kafka_protocol::messages::{
     RenewDelegationTokenRequest, SaslAuthenticateRequest,
 };
 use ottla_tests::raw::topic_name;
+use ottla_wire::codec::{CLUSTER_ID, NODE_ID};
+use ottla_wire::messages::UnregisterControllerRequest;
 
 use super::case::{Case, by_version, case, text};
 
@@ -27,7 +29,7 @@ pub fn cases() -> Vec<Case> {
             ..3 => ApiVersionsRequest::default(),
             _ => ApiVersionsRequest::default()
                 .with_client_software_name(text(software))
-                .with_client_software_version(text("4.3.1")),
+                .with_client_software_version(text("4.4.0")),
         }
     };
     let quorum = |topic: &str| {
@@ -112,5 +114,22 @@ pub fn tokens() -> Vec<Case> {
             .varied(),
         case("of no owner", DescribeDelegationTokenRequest::default()).varied(),
         by_version("for the caller", create).varied(),
+    ]
+}
+
+/// Questions of clients that check at which node they have arrived (KIP-1242), and about controllers.
+pub fn of_nodes() -> Vec<Case> {
+    let expecting = |cluster: Option<&str>, node: i32| {
+        let cluster = cluster.map(|cluster| CLUSTER_ID.with(text(cluster)));
+        ApiVersionsRequest::default()
+            .with_client_software_name(text("apache-kafka-java"))
+            .with_client_software_version(text("4.4.0"))
+            .with_unknown_tagged_fields(cluster.into_iter().chain([NODE_ID.with(node)]).collect())
+    };
+    vec![
+        case("another cluster", expecting(Some("other"), 1)).since(5),
+        case("a node without its cluster", expecting(None, 1)).since(5),
+        case("a cluster without a node", expecting(Some("other"), -1)).since(5),
+        case("an unknown controller", UnregisterControllerRequest { controller_id: 77 }).varied(),
     ]
 }

@@ -5,20 +5,21 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest,
-    InitProducerIdRequest, MetadataRequest,
+    ApiVersionsRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest, InitProducerIdRequest,
+    MetadataRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_env::delay;
 use ottla_tests::raw::{Frames, RawClient, topic_name, version};
 use ottla_tests::topic;
 use ottla_tests::wait::{SOON, Wait};
+use ottla_wire::apis::ApiKey;
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 use uuid::Uuid;
 
 use super::answer::fields;
-use super::case::{COMPACTED, Case, MISSING, TOPIC, WRITTEN, id_of, own_name, text};
+use super::case::{COMPACTED, Case, MISSING, OFFSETS, TOPIC, WRITTEN, id_of, own_name, text};
 use super::logins;
 use super::transactions::PRODUCER;
 
@@ -66,7 +67,7 @@ impl Server {
         let topics = client.call(version::METADATA, &all).await?.topics;
         // The id of no topic has no name.
         let mut topic_ids = vec![(MISSING, id_of(MISSING)), ("", Uuid::nil())];
-        for name in [TOPIC, WRITTEN, COMPACTED] {
+        for name in [TOPIC, WRITTEN, COMPACTED, OFFSETS] {
             let named = Some(topic_name(name));
             let topic = topics.iter().find(|topic| topic.name == named).context("no such topic")?;
             topic_ids.push((name, topic.topic_id));

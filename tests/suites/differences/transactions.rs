@@ -20,6 +20,7 @@ use ottla_tests::raw::topic_name;
 
 use super::case::{Case, MISSING, WRITTEN, by_version, case, text};
 use super::comparison::Comparison;
+use super::groups::with_id;
 
 /// Stands for the producer id of [`KNOWN`] in a request: each server gets its own id there.
 /// Its bytes are no UTF-8, so no string has them.
@@ -70,6 +71,7 @@ impl Sender {
         let offset = TxnOffsetCommitRequestPartition::default().with_committed_offset(2);
         let topic = TxnOffsetCommitRequestTopic::default()
             .with_name(topic_name(WRITTEN))
+            .with_unknown_tagged_fields(with_id(WRITTEN))
             .with_partitions(vec![offset]);
         TxnOffsetCommitRequest::default()
             .with_transactional_id(id(self.0))

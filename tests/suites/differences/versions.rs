@@ -9,8 +9,6 @@ use kafka_protocol::messages::ApiKey;
 use ottla_tests::{root, tool};
 
 const FILE: &str = "crates/wire/src/apis/kafka.txt";
-/// APIs that the codec does not know.
-const NEWER: [(i16, &str); 2] = [(88, "StreamsGroupHeartbeat"), (89, "StreamsGroupDescribe")];
 
 /// Compares the file with the answer of a real Kafka.
 pub fn check(versions: &BTreeMap<i16, (i16, i16)>) -> Result<()> {
@@ -27,10 +25,9 @@ pub fn check(versions: &BTreeMap<i16, (i16, i16)>) -> Result<()> {
 fn text(versions: &BTreeMap<i16, (i16, i16)>) -> Result<String> {
     let mut text = format!("Apache Kafka {}\n", installed()?);
     for (key, (min, max)) in versions {
-        let newer =
-            NEWER.iter().find(|(newer, _)| newer == key).map(|(_, name)| (*name).to_owned());
+        let served = ottla_wire::apis::ApiKey::try_from(*key).ok().map(|api| format!("{api:?}"));
         let known = || Some(format!("{:?}", ApiKey::try_from(*key).ok()?));
-        let name = newer.or_else(known).with_context(|| format!("what is API {key}?"))?;
+        let name = served.or_else(known).with_context(|| format!("what is API {key}?"))?;
         writeln!(text, "{key} {name} {min}–{max}")?;
     }
     Ok(text)
