@@ -11,6 +11,10 @@ use ottla_tests::driver::Client;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, ports, topic};
+use ottla_wire::messages::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, WireInternalTopic, WireSubtopology,
+    WireTopology,
+};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -186,6 +190,58 @@ async fn a_frozen_coordinator_fails_the_description_of_no_other_group() -> Resul
     cluster.brokers[3].process()?.signal("CONT").await?;
     let failed = described.iter().filter(|group| group.error_code != 0).count();
     ensure!(failed < 80, "one of four brokers has failed {failed} of 200 groups");
+    scratch.done();
+    Ok(())
+}
+
+/// The first heartbeat of an application that reads `in` and has one store.
+fn streams_join() -> StreamsGroupHeartbeatRequest {
+    let changelog = WireInternalTopic { name: "app-store-changelog".into(), ..Default::default() };
+    let subtopology = WireSubtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["in".into()],
+        state_changelog_topics: vec![changelog],
+        ..Default::default()
+    };
+    StreamsGroupHeartbeatRequest {
+        group_id: "app".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 60_000,
+        topology: Some(WireTopology { epoch: 0, subtopologies: vec![subtopology] }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        process_id: Some("p".into()),
+        ..Default::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_streams_member_gets_its_internal_topic_and_its_tasks_at_every_broker() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-balanced-streams")?;
+    let store = ClusterStore::start(&scratch).await?;
+    let mut balancers = JoinSet::new();
+    let (mut cluster, _) = balanced_cluster(&scratch, &store, &mut balancers).await?;
+    cluster.start().await?;
+    topic::create(&cluster.brokers[0].bootstrap(), "in", 2).await?;
+    let describe =
+        StreamsGroupDescribeRequest { group_ids: vec!["app".into()], ..Default::default() };
+    for broker in &cluster.brokers {
+        let mut client = RawClient::connect(&broker.bootstrap()).await?;
+        let wait = Wait::new("the member's tasks", SOON);
+        let tasks = loop {
+            let response = client.call(1, &streams_join()).await?;
+            match &response.active_tasks {
+                Some(tasks) if !tasks.is_empty() => break tasks.clone(),
+                _ => wait.pause().await.with_context(|| format!("{response:?}"))?,
+            }
+        };
+        ensure!(tasks[0].partitions == [0, 1], "{tasks:?}");
+        let described = client.call(1, &describe).await?.groups;
+        let member = described[0].members.first().with_context(|| format!("{described:?}"))?;
+        ensure!(member.assignment.active_tasks == tasks, "{member:?}");
+    }
     scratch.done();
     Ok(())
 }
