@@ -223,7 +223,6 @@ async fn commit(client: &mut Client, group: &str) {
     let request =
         OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
     assert_eq!(client.call(8, &request).await.topics[0].partitions[0].error_code, 0);
-    ottla_env::delay(std::time::Duration::from_secs(2)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -237,14 +236,14 @@ async fn the_offsets_topic_begins_at_its_oldest_record_and_serves_earlier_positi
         commit(&mut client, group).await;
     }
     // A commit shows once the time of the log has passed it.
-    create(&mut client, "later").await;
+    world.control.pass_time(1_000);
     let starts = marks(&mut client, -2).await;
     let ends = marks(&mut client, -1).await;
     let counts: Vec<i64> = ends.iter().zip(&starts).map(|(end, start)| end - start).collect();
     assert_eq!(counts, [[1; 10], [0; 10], [0; 10], [0; 10], [0; 10]].concat());
 
     commit(&mut client, "d").await;
-    create(&mut client, "last").await;
+    world.control.pass_time(1_000);
     assert!(marks(&mut client, -2).await[0] > ends[0], "the first commit is superseded");
     for stored in [0, ends[0]] {
         let read = fetched(&mut client, "__consumer_offsets", stored).await;
