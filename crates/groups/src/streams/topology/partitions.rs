@@ -19,7 +19,7 @@ const TOPICS_SHOWN_MAX: usize = 3;
 type PartitionCounts<'a> = BTreeMap<&'a str, i32>;
 
 /// The partition count of a topic, if it exists.
-type PartitionsOf<'a> = &'a dyn Fn(&str) -> Option<i32>;
+type PartitionLookup<'a> = &'a dyn Fn(&str) -> Option<i32>;
 
 /// A topology, applied to the topics of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl StreamsTopology {
 
     fn try_configure(
         &self,
-        partitions_of: PartitionsOf<'_>,
+        partitions_of: PartitionLookup<'_>,
     ) -> Result<ConfiguredTopology, TopologyStatus> {
         let inputs = self.input_counts(partitions_of)?;
         let mut configured = ConfiguredTopology::default();
@@ -134,7 +134,7 @@ impl StreamsTopology {
     /// The counts of source topics, and those that the repartition topics need.
     fn input_counts(
         &self,
-        partitions_of: PartitionsOf<'_>,
+        partitions_of: PartitionLookup<'_>,
     ) -> Result<PartitionCounts<'_>, TopologyStatus> {
         let mut counts = repartition_counts(self, partitions_of);
         let mut missing = BTreeSet::new();
@@ -191,7 +191,7 @@ impl Subtopology {
 /// The counts of the repartition topics before copartitioning. A topic with nothing upstream has none.
 pub(super) fn repartition_counts<'a>(
     topology: &'a StreamsTopology,
-    partitions_of: PartitionsOf<'_>,
+    partitions_of: PartitionLookup<'_>,
 ) -> PartitionCounts<'a> {
     let mut counts = PartitionCounts::new();
     let mut readers: BTreeMap<&str, usize> = BTreeMap::new();
