@@ -5,6 +5,7 @@ import org.apache.kafka.streams.CloseOptions;
 import org.apache.kafka.streams.CloseOptions.GroupMembershipOperation;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
+import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.Materialized;
@@ -51,9 +52,15 @@ public final class Count {
                 System.out.println("restored " + records + " from " + from);
             }
         });
-        // Without this, the next start would wait for the session of this one to end.
-        CloseOptions leave =
-                CloseOptions.groupMembershipOperation(GroupMembershipOperation.LEAVE_GROUP);
+        streams.setUncaughtExceptionHandler(failure -> {
+            failure.printStackTrace();
+            return StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
+        });
+        // A dynamic member leaves, or the next start would wait for the session of this one to end.
+        CloseOptions leave = CloseOptions.groupMembershipOperation(
+                settings.containsKey("group.instance.id")
+                        ? GroupMembershipOperation.REMAIN_IN_GROUP
+                        : GroupMembershipOperation.LEAVE_GROUP);
         Runtime.getRuntime().addShutdownHook(new Thread(() -> streams.close(leave)));
         streams.start();
     }
