@@ -1,9 +1,11 @@
 //! The promises about groups (G1, G2), checked against every applied command and every response.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ottla_control_api::GroupState;
+use ottla_groups::streams::assignor::TaskRoles;
+use ottla_groups::streams::topology::StreamsTask;
 use ottla_model::{GroupId, PartitionId};
 
 /// The first word of a [`Report`] as a line, and of a broken promise.
@@ -11,7 +13,7 @@ pub const REPORT: &str = "report";
 pub const VIOLATION: &str = "broken";
 
 /// The numbers in a [`Report`] as a line.
-pub const COUNTS: usize = 5;
+pub const COUNTS: usize = 6;
 
 /// How often a run evaluated a promise, and met the events that endanger it.
 #[derive(Clone, Debug, Default)]
@@ -26,17 +28,19 @@ pub struct Report {
     pub loads: u64,
     /// Changes of the serving brokers.
     pub moves: u64,
+    /// Warm-up tasks that became active. Only Streams groups have them, so this number is the last.
+    pub warmups: u64,
     /// The digest of the last state.
     pub digest: u128,
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { offsets, owners, refused, loads, moves, digest } = self;
+        let Self { offsets, owners, refused, loads, moves, warmups, digest } = self;
         write!(
             f,
             "{REPORT}: {offsets} offsets, {owners} owners, {refused} refused, {loads} loads, \
-             {moves} moves, state {digest:032x}"
+             {moves} moves, {warmups} warm-ups, state {digest:032x}"
         )
     }
 }
@@ -55,6 +59,8 @@ pub struct Checker {
     owners: BTreeMap<(GroupId, i32, PartitionId), String>,
     /// The member that has a partition now, in groups with members of the newer protocol.
     holders: BTreeMap<(GroupId, PartitionId), String>,
+    /// The tasks that each process of a Streams group has now, in any role.
+    process_tasks: BTreeSet<(GroupId, String, StreamsTask)>,
     /// The first broken promise.
     pub violation: Option<String>,
 }
@@ -120,6 +126,26 @@ impl Checker {
         let before = self.holders.insert((group.clone(), partition), by.to_owned());
         if let Some(holder) = before {
             self.violated(format!("G2: {group} {partition} belongs to {holder} and to {by}"));
+        }
+    }
+
+    /// A process has a task at most once: its threads share a folder for the task's state.
+    pub fn tasks_changed(
+        &mut self,
+        group: &GroupId,
+        process: &str,
+        before: &TaskRoles,
+        now: &TaskRoles,
+    ) {
+        self.report.warmups += before.warmup.intersection(&now.active).count() as u64;
+        let key = |task: &StreamsTask| (group.clone(), process.to_owned(), task.clone());
+        for task in before.active.iter().chain(&before.standby).chain(&before.warmup) {
+            self.process_tasks.remove(&key(task));
+        }
+        for task in now.active.iter().chain(&now.standby).chain(&now.warmup) {
+            if !self.process_tasks.insert(key(task)) {
+                self.violated(format!("{group} {task} is twice in the process {process}"));
+            }
         }
     }
 

@@ -129,8 +129,12 @@ impl ControlPlane for StateMachine {
     }
 
     async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
-        let state = &lock(&self.0).state;
+        let inner = lock(&self.0);
+        let state = &inner.state;
         Ok(match query {
+            Query::GroupMetadata(_) if inner.defect == Some(Defect::MembersNotLoaded) => {
+                QueryResult::Group(None)
+            }
             Query::GroupMetadata(group) => QueryResult::Group(state.group_metadata(&group)),
             Query::GroupOffsetPage { group, after, max } => {
                 QueryResult::GroupOffsets(state.group_offsets_after(&group, after, max))

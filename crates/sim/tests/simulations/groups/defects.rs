@@ -1,4 +1,4 @@
-//! Planted defects of the fence: plausible mistakes that a run must find.
+//! Planted defects: plausible mistakes that a run must find.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +16,22 @@ pub enum Defect {
     EpochNotRaised,
     /// A coordinator takes a refusal for a success.
     RefusalIgnored,
+    /// A new coordinator does not load the members, and expects them to join again.
+    MembersNotLoaded,
 }
 
 impl Defect {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::OffsetsWithoutEpoch,
         Self::WritesWithoutSequence,
         Self::EpochNotRaised,
         Self::RefusalIgnored,
+        Self::MembersNotLoaded,
     ];
 
     /// Whether [`BrokenFence`] replaces the fence of the state machine.
     pub fn is_in_the_fence(self) -> bool {
-        self != Self::RefusalIgnored
+        !matches!(self, Self::RefusalIgnored | Self::MembersNotLoaded)
     }
 }
 

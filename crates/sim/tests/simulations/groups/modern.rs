@@ -1,5 +1,6 @@
 //! Members of a group that speaks the protocol of KIP-848. The coordinator assigns partitions, and each
-//! member gives up and takes them by itself, as Kafka's Java consumer does.
+//! member gives up and takes them by itself, as Kafka's Java consumer does. A member of a Streams
+//! group differs only in its heartbeats (`streams`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use ottla_env::{Random, delay};
 use ottla_format::command::CommittedOffset;
+use ottla_groups::streams::StreamsLeave;
 use ottla_groups::{
     ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupCoordinator,
     GroupError, OffsetCommit,
@@ -17,6 +19,7 @@ use tokio::time::Instant;
 use super::brokers::SimBroker;
 use super::consumer::{BACK_OFF, CLIENT, REQUEST_TIMEOUT};
 use super::control_plane::StateMachine;
+use super::streams::StreamsThread;
 
 /// A member that reached no coordinator for this long has lost its session, as far as it can know. The
 /// session is longer by more than the time in which brokers learn of each other.
@@ -43,6 +46,8 @@ pub struct ModernConsumer {
     heard: Instant,
     stays_from: Instant,
     coordinator: Option<usize>,
+    /// Present in a Streams group.
+    streams: Option<StreamsThread>,
 }
 
 impl ModernConsumer {
@@ -65,15 +70,26 @@ impl ModernConsumer {
             heard: Instant::now(),
             stays_from: Instant::now() + LEAVES_FOR,
             coordinator: None,
+            streams: None,
         }
     }
 
+    /// The same as a thread of this process in a Streams group.
+    pub fn in_process(self, process: &str) -> Self {
+        let group = self.group.as_str();
+        let thread = StreamsThread::new(self.state.clone(), self.random.clone(), group, process);
+        Self { streams: Some(thread), ..self }
+    }
+
     /// Consumes for ever. Calls `committed` after each commit that succeeded, and while it has no
-    /// partitions.
+    /// partitions, but not while it warms up a task.
     pub async fn run(mut self, committed: impl Fn() + Send + Sync) {
         loop {
             match self.step().await {
-                Ok(()) => committed(),
+                Ok(()) if self.streams.as_ref().is_none_or(StreamsThread::is_at_rest) => {
+                    committed()
+                }
+                Ok(()) => {}
                 Err(error) => {
                     self.react(error);
                     delay(BACK_OFF).await;
@@ -112,7 +128,11 @@ impl ModernConsumer {
             return self.leave().await;
         }
         let heartbeat = self.heartbeat();
-        let progress = self.coordinator()?.consumer_heartbeat(&self.group, heartbeat).await?;
+        let coordinator = self.coordinator()?;
+        let progress = match &mut self.streams {
+            Some(thread) => thread.heartbeat(&coordinator, heartbeat).await?,
+            None => coordinator.consumer_heartbeat(&self.group, heartbeat).await?,
+        };
         let ConsumerProgress { epoch, assigned } = progress;
         (self.epoch, self.is_full, self.heard) = (epoch, false, Instant::now());
         self.target = assigned.unwrap_or(std::mem::take(&mut self.target));
@@ -159,6 +179,7 @@ impl ModernConsumer {
     fn abandon(&mut self) {
         self.give_up(|_, _| true);
         self.target.clear();
+        self.streams.iter_mut().for_each(StreamsThread::abandon);
         (self.epoch, self.heard) = (0, Instant::now());
     }
 
@@ -234,6 +255,14 @@ impl ModernConsumer {
         self.abandon();
         let member_id = self.member_id.clone();
         let leave = ConsumerLeave { member_id, instance_id: None, returns: false };
+        if self.streams.is_some() {
+            let leave = StreamsLeave { member: leave, requests_shutdown: false };
+            return match self.coordinator()?.streams_leave(&self.group, leave).await {
+                // Kafka's client ignores it, and a planted defect causes it.
+                Err(GroupError::GroupNotFound) => Ok(()),
+                left => left,
+            };
+        }
         self.coordinator()?.consumer_leave(&self.group, leave).await
     }
 }

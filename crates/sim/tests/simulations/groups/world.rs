@@ -4,10 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ottla_env::{Random, delay};
-use ottla_format::command::{CommandBody, CreateTopic};
+use ottla_format::command::{CommandBody, CreateTopic, EntityConfigs, EntityKind};
 use ottla_format::feature_level;
+use ottla_groups::configs::{STREAMS_STANDBY_REPLICAS, STREAMS_TASK_OFFSET_INTERVAL};
 use ottla_model::TopicName;
-use ottla_test_kit::CallFaults;
+use ottla_test_kit::{CallFaults, TestNetwork};
 use tokio::time::Instant;
 
 use super::brokers::{BROKERS, SimBroker};
@@ -31,14 +32,30 @@ const GROUPS: [(&str, usize); 4] = [("a", 3), ("b", 2), ("c", 1), ("alone", 0)];
 /// The second group changes its protocol when the former leave and return.
 const MODERN: [(&str, usize, usize); 2] = [("modern", 3, 0), ("mixed", 1, 2)];
 
+/// The Streams groups, each with its standby replicas and the process of each member.
+const STREAMS: [(&str, usize, &[&str]); 2] =
+    [("plain", 0, &["p", "q", "r"]), ("standbys", 1, &["p", "p", "q", "r"])];
+
+/// The groups of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupScenario {
+    /// [`GROUPS`] and [`MODERN`].
+    Consumers,
+    /// [`STREAMS`].
+    Streams,
+}
+
 /// Runs a seed. Returns the first broken promise, if there is one.
-pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, String> {
+pub fn run(scenario: GroupScenario, seed: u64, defect: Option<Defect>) -> Result<Report, String> {
+    // Costly steps of a group then run in this thread, in a repeatable order.
+    let _machine = TestNetwork::default().enter();
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(async { World::start(seed, defect).run().await })
+    runtime.block_on(async { World::start(scenario, seed, defect).run().await })
 }
 
 struct World {
+    scenario: GroupScenario,
     state: StateMachine,
     random: Random,
     brokers: Arc<Vec<SimBroker>>,
@@ -47,7 +64,7 @@ struct World {
 }
 
 impl World {
-    fn start(seed: u64, defect: Option<Defect>) -> Self {
+    fn start(scenario: GroupScenario, seed: u64, defect: Option<Defect>) -> Self {
         let (state, random) = (StateMachine::new(defect), Random::seeded(seed));
         state.apply(CommandBody::RaiseFeatureLevel { to: feature_level::NEWEST });
         state.apply(CommandBody::CreateTopic(CreateTopic {
@@ -59,20 +76,47 @@ impl World {
         }));
         let brokers = (1..=BROKERS).map(|id| SimBroker::start(id, &state, &random));
         let brokers = Arc::new(brokers.collect::<Vec<_>>());
-        let mut world = Self { state, random, brokers, committed: Vec::new() };
-        for (group, members) in GROUPS {
-            (0..members.max(1)).for_each(|_| world.start_consumer(group, members > 0));
-        }
-        for (group, members, classic_members) in MODERN {
-            (0..members).for_each(|number| world.start_modern_consumer((group, number)));
-            (0..classic_members).for_each(|_| world.start_consumer(group, true));
+        let mut world = Self { scenario, state, random, brokers, committed: Vec::new() };
+        match scenario {
+            GroupScenario::Consumers => world.start_consumers(),
+            GroupScenario::Streams => world.start_streams(),
         }
         world
     }
 
-    fn start_modern_consumer(&mut self, member: (&str, usize)) {
+    fn start_consumers(&mut self) {
+        for (group, members) in GROUPS {
+            (0..members.max(1)).for_each(|_| self.start_consumer(group, members > 0));
+        }
+        for (group, members, classic_members) in MODERN {
+            (0..members).for_each(|number| self.start_modern_consumer((group, number), None));
+            (0..classic_members).for_each(|_| self.start_consumer(group, true));
+        }
+    }
+
+    fn start_streams(&mut self) {
+        let mut configs = EntityConfigs::new();
+        for (group, standbys, processes) in STREAMS {
+            let entity = [(EntityKind::Group, Some(group.to_owned()))];
+            let config = [
+                (STREAMS_STANDBY_REPLICAS.to_owned(), standbys.to_string()),
+                (STREAMS_TASK_OFFSET_INTERVAL.to_owned(), "15000".to_owned()),
+            ];
+            configs.insert(entity.into(), config.into());
+            for (number, process) in processes.iter().enumerate() {
+                self.start_modern_consumer((group, number), Some(*process));
+            }
+        }
+        self.brokers.iter().for_each(|broker| broker.groups.configure(&configs));
+    }
+
+    fn start_modern_consumer(&mut self, member: (&str, usize), process: Option<&str>) {
         let (brokers, state) = (self.brokers.clone(), self.state.clone());
         let consumer = ModernConsumer::new(brokers, state, self.random.clone(), member);
+        let consumer = match process {
+            Some(process) => consumer.in_process(process),
+            None => consumer,
+        };
         let committed = Arc::new(Mutex::new(Instant::now()));
         self.committed.push(committed.clone());
         tokio::spawn(consumer.run(move || *lock(&committed) = Instant::now()));
@@ -178,11 +222,15 @@ impl World {
             return Err(format!("{VIOLATION}: consumer {at} does not come to rest"));
         }
         let held = self.state.with_checker(|checker| checker.held_partitions());
-        if held < MODERN.len() * PARTITIONS as usize {
-            return Err(format!("{VIOLATION}: only {held} partitions of {MODERN:?} have an owner"));
+        let (assigning_groups, groups) = match self.scenario {
+            GroupScenario::Consumers => (MODERN.len(), GROUPS.len() + MODERN.len()),
+            GroupScenario::Streams => (STREAMS.len(), STREAMS.len()),
+        };
+        if held < assigning_groups * PARTITIONS as usize {
+            return Err(format!("{VIOLATION}: only {held} partitions have an owner"));
         }
         let loaded: usize = self.brokers.iter().map(|broker| broker.groups.loaded()).sum();
-        if loaded > GROUPS.len() + MODERN.len() {
+        if loaded > groups {
             return Err(format!("{VIOLATION}: {loaded} groups are loaded"));
         }
         Ok(())
