@@ -64,11 +64,8 @@ pub(super) fn samples() -> [StateRecord; 5] {
         metadata: Some(Arc::new(metadata)),
         written_at: None,
     };
-    let streams = GroupEntry {
-        kind: GroupKind::Streams,
-        metadata: Some(Arc::new(application)),
-        ..group.clone()
-    };
+    let metadata = Some(Arc::new(application));
+    let streams = GroupEntry { kind: GroupKind::Streams, metadata, ..group.clone() };
     [
         StateRecord::Group(GroupNumber(9), group),
         StateRecord::Group(GroupNumber(10), streams),
