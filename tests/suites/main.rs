@@ -50,6 +50,7 @@ mod share;
 mod steps;
 mod store_access;
 mod stores;
+mod streams_groups;
 mod tables;
 mod targets;
 mod tenants_cli;
