@@ -25,7 +25,7 @@ use ottla_format::feature_level::{
 };
 use ottla_model::{BrokerId, FeatureLevel};
 use ottla_service::cluster_settings::CONSUMER_GROUPS_FROM;
-use ottla_service::routing::libraries::JAVA_CLIENT;
+use ottla_service::routing::libraries::{JAVA_CLIENT, newest_listed_key};
 use ottla_service::{Caller, Service, ServiceError, Software};
 use ottla_wire::apis::{APIS, Api, ApiKey};
 use ottla_wire::codec::{CLUSTER_ID, NODE_ID};
@@ -159,6 +159,9 @@ impl ErrorCodes for ApiVersionsResponse {
 
 fn supported_apis(caller: &Caller, version: i16, level: FeatureLevel) -> ApiVersionsResponse {
     let mut response = ApiVersionsResponse::default().with_api_keys(api_keys(level));
+    if let Some(newest) = newest_listed_key(&caller.software) {
+        response.api_keys.retain(|api| api.api_key <= newest);
+    }
     if &*caller.software.name == OWNED_SOFTWARE {
         let private = ApiVersion::default().with_api_key(OWNED_KEY);
         response.api_keys.push(private.with_max_version(OWNED_VERSION));

@@ -116,6 +116,12 @@ impl FollowedRefusals {
     }
 }
 
+/// The newest API key that a library may see. kafka-python's `api_versions()` raises an error for one that it lacks.
+pub fn newest_listed_key(software: &Software) -> Option<i16> {
+    const DELETE_SHARE_GROUP_OFFSETS: i16 = 92;
+    (Library::of(software) == Library::KafkaPython).then_some(DELETE_SHARE_GROUP_OFFSETS)
+}
+
 /// Whether a producer that is told the leader of a refused partition leaves its other partitions where they are.
 pub(crate) fn skips_refresh_after_hint(software: &Software) -> bool {
     matches!(Library::of(software), Library::Librdkafka(_) | Library::FranzGo)
