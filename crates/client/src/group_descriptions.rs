@@ -158,7 +158,9 @@ fn consumer(
             client: member.client_id.to_string(),
             host: member.client_host.to_string(),
             instance: member.instance_id.map(|id| id.to_string()),
-            partitions: topics.map(|one| (one.topic_name.to_string(), one.partitions)).collect(),
+            partitions: topics
+                .map(|topic| (topic.topic_name.to_string(), topic.partitions))
+                .collect(),
             tasks: None,
         }
     });

@@ -110,7 +110,8 @@ async fn a_streams_group_shows_its_topology_and_tasks_and_is_reset_and_deleted()
     );
     let described: Value =
         serde_json::from_str(&operator.ask("group describe counter -o json").await?)?;
-    let (group, first) = (&described["group"], &described["items"][0]);
+    let group = &described["group"];
+    let first = &described["items"][0];
     ensure!(group["state"] == "Stable" && group["topology"] == topology, "{described:#}");
     ensure!(first["tasks"] == tasks && first["partitions"] == json!({"words": [0, 1]}), "{first}");
     let text = operator.ask("group describe counter").await?;

@@ -18,7 +18,7 @@ use crate::machine::GroupParts;
 use crate::request::{GroupRequest, RequestId};
 use crate::response::GroupResponse;
 
-/// One Streams group. See the module for its contract.
+/// The members, topology and assignment of one Streams group.
 pub struct StreamsGroup {
     pub(super) parts: GroupParts,
     /// Read anew for each heartbeat.
