@@ -71,7 +71,7 @@ pub async fn until_route_is_used(broker: &Ottla, route: Route) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a single node has moved all inline records into objects.
+/// Waits until a single node, or a leader, has moved all inline records into objects.
 pub async fn until_moved(server: &Ottla) -> Result<()> {
     let wait = Wait::new("the move of the inline records", SOON);
     while server.metric("ottla_inline_bytes").await? != Some(0.0) {

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::ProduceRequest;
 use ottla_tests::cluster::Cluster;
+use ottla_tests::killed::until_moved;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
@@ -32,14 +33,6 @@ async fn routed(brokers: &[Ottla], route: Route) -> Result<f64> {
 pub(super) async fn until_routed(brokers: &[Ottla], route: Route) -> Result<()> {
     let (before, wait) = (routed(brokers, route).await?, Wait::new("batches on the route", SOON));
     while routed(brokers, route).await? < before + 5_000.0 {
-        wait.pause().await?;
-    }
-    Ok(())
-}
-
-async fn until_moved(controller: &Ottla) -> Result<()> {
-    let wait = Wait::new("the move of all inline records", SOON);
-    while controller.metric("ottla_inline_bytes").await? != Some(0.0) {
         wait.pause().await?;
     }
     Ok(())

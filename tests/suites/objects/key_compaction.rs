@@ -13,7 +13,6 @@ use rdkafka::message::Headers;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 
-use super::merges::run;
 use super::*;
 
 const CODECS: [Compression; 5] = [
@@ -201,7 +200,7 @@ async fn every_client_reads_a_compacted_topic_in_its_new_codec() -> Result<()> {
     let value = Some("value".to_owned());
     let last = KeyedRecord { time: 1, key: Some("last".into()), value, headers: Vec::new() };
     let last_offset = write(&bootstrap, std::slice::from_ref(&last), Compression::None).await?;
-    run(&server, &format!("topic purge {TOPIC}")).await?;
+    server.succeed(&format!("topic purge {TOPIC}")).await?;
     server.kill().await?;
     server.start().await?;
 
@@ -229,7 +228,7 @@ async fn every_client_reads_a_compacted_topic_in_its_new_codec() -> Result<()> {
             client.name()
         );
     }
-    run(&server, "fsck --deep").await?;
+    server.succeed("fsck --deep").await?;
     scratch.done();
     Ok(())
 }

@@ -17,7 +17,7 @@ async fn write(
     partitions: i32,
     timestamps: impl Iterator<Item = i64>,
 ) -> Result<()> {
-    run(server, "merge pause").await?;
+    server.succeed("merge pause").await?;
     // A request can wait for merges.
     let patience = 4 * SOON;
     let mut client = RawClient::connect(&server.bootstrap()).await?.with_response_timeout(patience);
@@ -33,15 +33,9 @@ async fn write(
     Ok(())
 }
 
-pub(super) async fn run(server: &Ottla, command: &str) -> Result<String> {
-    let (status, output, errors) = server.run_beside(command).await?;
-    ensure!(status.success(), "{command}: {output}{errors}");
-    Ok(output)
-}
-
 /// Resumes the merge, and waits until this many extents are left at most.
 async fn merge_to(server: &Ottla, extents: i32) -> Result<()> {
-    run(server, "merge resume").await?;
+    server.succeed("merge resume").await?;
     let wait = Wait::new("merged extents", 3 * SOON);
     loop {
         let metrics = server.scrape().await?;
@@ -64,7 +58,7 @@ async fn many_partitions_are_merged_around_an_object_that_the_store_refuses() ->
     server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, WIDE).await?;
     write(&server, WIDE, (0..OBJECTS).map(|_| Clock::system().now().0)).await?;
-    let listed = run(&server, "merge plan").await?;
+    let listed = server.succeed("merge plan").await?;
     let oldest = listed.lines().nth(1).and_then(|line| line.split(' ').next());
     proxy.deny_object(Some(oldest.context("no plan")?));
 
@@ -75,7 +69,7 @@ async fn many_partitions_are_merged_around_an_object_that_the_store_refuses() ->
     proxy.deny_object(None);
     server.kill().await?;
     server.start().await?;
-    run(&server, "fsck --deep").await?;
+    server.succeed("fsck --deep").await?;
     for partition in (0..WIDE).step_by(129) {
         let records = topic::read(&server.bootstrap(), TOPIC, partition).await?.records;
         let values = records.into_iter().map(|(offset, _, value)| (offset, value));
@@ -127,7 +121,7 @@ async fn a_second_compactor_merges_beside_a_busy_one() -> Result<()> {
     topic::create(&server.bootstrap(), TOPIC, WIDE).await?;
     write(server, WIDE, (0..OBJECTS).map(|_| Clock::system().now().0)).await?;
     proxy.set(ProxyFaults { latency: Duration::from_millis(300), ..ProxyFaults::default() });
-    run(server, "merge resume").await?;
+    server.succeed("merge resume").await?;
     let wait = Wait::new("an output of each compactor", 2 * SOON);
     for compactor in &cluster.brokers {
         while compactor.scrape().await?.sum("ottla_merge_bytes_total", &[]) == 0.0 {
@@ -135,8 +129,8 @@ async fn a_second_compactor_merges_beside_a_busy_one() -> Result<()> {
         }
     }
     proxy.set(ProxyFaults::default());
-    ensure!(run(server, "object list").await?.contains("job101-"));
-    run(server, "fsck --deep").await?;
+    ensure!(server.succeed("object list").await?.contains("job101-"));
+    server.succeed("fsck --deep").await?;
     scratch.done();
     Ok(())
 }
@@ -169,7 +163,7 @@ async fn producers_wait_for_merges_before_the_state_outgrows_its_memory() -> Res
         }
         server.until_logged(&["slowing producers"]).await?;
         is_full.set(true);
-        run(&server, "merge resume").await
+        server.succeed("merge resume").await
     };
     tokio::try_join!(write(&server, WIDE, times), operator)?;
     scratch.done();

@@ -316,13 +316,6 @@ async fn fsck_names_every_kind_of_damage() -> Result<()> {
     Ok(())
 }
 
-/// Runs a command of the binary that must succeed, and returns what it prints.
-async fn operate(server: &Ottla, command: &str) -> Result<String> {
-    let (status, output, complaints) = server.run_beside(command).await?;
-    ensure!(status.success(), "{command}: {output}{complaints}");
-    Ok(output)
-}
-
 #[tokio::test]
 async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()> {
     ottla_tests::isolate!(Light);
@@ -330,9 +323,9 @@ async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()
     let scratch = Scratch::new("objects-paused")?;
     let mut server = hasty(&scratch)?.objects_only("each batch needs an object");
     server.start().await?;
-    operate(&server, "merge pause").await?;
-    operate(&server, "sweep pause").await?;
-    ensure!(operate(&server, "merge status").await?.contains("(paused)"));
+    server.succeed("merge pause").await?;
+    server.succeed("sweep pause").await?;
+    ensure!(server.succeed("merge status").await?.contains("(paused)"));
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -343,15 +336,15 @@ async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()
     delay(Duration::from_secs(2)).await;
     ensure!(objects(&server)? == OBJECTS, "{} objects", objects(&server)?);
 
-    let plan = operate(&server, "merge plan").await?;
+    let plan = server.succeed("merge plan").await?;
     ensure!(plan.lines().count() == 1 + OBJECTS, "{plan}");
-    let merged = operate(&server, "merge run").await?;
+    let merged = server.succeed("merge run").await?;
     ensure!(merged.starts_with("40 objects were merged into 1, "), "{merged}");
-    let stored = operate(&server, &format!("topic describe {TOPIC} --storage -o json")).await?;
+    let stored = server.succeed(&format!("topic describe {TOPIC} --storage -o json")).await?;
     ensure!(stored.contains("\"level\": 1") && stored.contains("\"objects\": 1"), "{stored}");
     // The delay of condemned objects counts from when the leader sees them.
     let wait = Wait::new("the sweep", SOON);
-    while operate(&server, "sweep plan").await?.lines().count() < 1 + OBJECTS {
+    while server.succeed("sweep plan").await?.lines().count() < 1 + OBJECTS {
         wait.pause().await?;
         delay(Duration::from_millis(200)).await;
     }
@@ -362,13 +355,13 @@ async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()
     let writer = plan.lines().nth(1).and_then(|line| line.split('-').nth(2)).context("no name")?;
     ensure!(named.contains("reason=\"condemned\"") && named.contains(writer), "{named}");
     ensure!(objects(&server)? == 1);
-    operate(&server, "merge resume").await?;
-    operate(&server, "sweep resume").await?;
-    ensure!(!operate(&server, "sweep status").await?.contains("paused"));
+    server.succeed("merge resume").await?;
+    server.succeed("sweep resume").await?;
+    ensure!(!server.succeed("sweep status").await?.contains("paused"));
     ensure!(topic::read(&bootstrap, TOPIC, 0).await?.end == OBJECTS as i64);
 
     let cost = format!("cluster cost --admin 127.0.0.1:{}", server.admin_port());
-    let cost = operate(&server, &cost).await?;
+    let cost = server.succeed(&cost).await?;
     for item in ["put", "upload", "storage", &format!("topic {TOPIC}"), "in a month at the rates"] {
         ensure!(cost.contains(item), "no {item}: {cost}");
     }

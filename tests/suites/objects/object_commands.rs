@@ -9,7 +9,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::{Scratch, topic};
 
-use super::{operate, written_objects};
+use super::written_objects;
 
 /// Runs a command that must end with this exit code and say this.
 async fn fail(server: &Ottla, command: &str, code: i32, reason: &str) -> Result<()> {
@@ -39,26 +39,26 @@ async fn operators_see_the_objects_and_which_one_is_damaged() -> Result<()> {
     let names = objects.iter().filter_map(|path| path.file_name()?.to_str());
     let names: Vec<&str> = names.collect();
 
-    let listed = operate(&server, "object ls").await?;
+    let listed = server.succeed("object ls").await?;
     ensure!(listed.lines().count() == 1 + OBJECTS, "{listed}");
     ensure!(names.iter().all(|name| listed.contains(*name)), "not {names:?}: {listed}");
-    let usage = operate(&server, "object usage").await?;
+    let usage = server.succeed("object usage").await?;
     let is_lowest_level = |line: &str| line.split_whitespace().take(2).eq(["0", "3"]);
     ensure!(usage.lines().any(is_lowest_level) && usage.contains(TOPIC), "{usage}");
-    let shown = operate(&server, &format!("object inspect {} -o json", names[0])).await?;
+    let shown = server.succeed(&format!("object inspect {} -o json", names[0])).await?;
     ensure!(shown.contains("\"records\": 1") && shown.contains("\"writtenBy\": "), "{shown}");
     // A copy is inspected without a cluster.
     let copied = scratch.path().join("copied");
     fs::copy(&objects[0], &copied)?;
     let nowhere = Ottla::new(&scratch, "nowhere")?.objects_only("each batch needs an object");
-    let shown = operate(&nowhere, &format!("object inspect {}", copied.display())).await?;
+    let shown = nowhere.succeed(&format!("object inspect {}", copied.display())).await?;
     ensure!(shown.contains("written by") && shown.contains("RECORDS"), "{shown}");
-    let verified = operate(&server, "object verify --sample 2").await?;
+    let verified = server.succeed("object verify --sample 2").await?;
     ensure!(verified.starts_with("2 objects with 2 extents were read, "), "{verified}");
-    let orphans = operate(&server, "object orphans").await?;
+    let orphans = server.succeed("object orphans").await?;
     ensure!(orphans.lines().count() == 1, "{orphans}");
     fs::write(objects[0].with_file_name("stray"), "of nobody")?;
-    let orphans = operate(&server, "object orphans").await?;
+    let orphans = server.succeed("object orphans").await?;
     ensure!(orphans.lines().count() == 2 && orphans.contains("/stray "), "{orphans}");
 
     let mut bytes = fs::read(&objects[0])?;

@@ -3,7 +3,6 @@
 use ottla_env::Clock;
 use ottla_test_kit::keyed::{self, KeyedRecord};
 
-use super::merges::run;
 use super::*;
 
 /// The files of the bucket with this text.
@@ -57,13 +56,13 @@ async fn delete_secrets(server: &Ottla) -> Result<()> {
 async fn check_rest(mut server: Ottla) -> Result<()> {
     server.stop().await?;
     fs::remove_dir_all(server.data().join("controller"))?;
-    run(&server, "controller restore --yes").await?;
+    server.succeed("controller restore --yes").await?;
     server.start().await?;
     for name in ["trimmed", "compacted"] {
         let left = topic::read_from(&server.bootstrap(), name, 0, 1).await?.records;
         ensure!(matches!(&left[..], [(1, _, value)] if value == "stays"), "{name}: {left:?}");
     }
-    run(&server, "fsck --deep").await.map(drop)
+    server.succeed("fsck --deep").await.map(drop)
 }
 
 #[tokio::test]
@@ -73,21 +72,21 @@ async fn the_command_returns_when_objects_and_archive_have_no_deleted_record() -
     let mut server = hasty(&scratch)?;
     server.start().await?;
     delete_secrets(&server).await?;
-    run(&server, "sweep pause").await?;
+    server.succeed("sweep pause").await?;
     let (status, _, errors) = server.run_beside("topic purge").await?;
     ensure!(!status.success() && errors.contains("ottla sweep resume"), "{errors}");
-    run(&server, "sweep resume").await?;
+    server.succeed("sweep resume").await?;
     ensure!(!holders(&server, "secret")?.is_empty());
 
     let backups = server.data().with_file_name("backups");
     let backup = format!("controller backup {}", backups.display());
-    run(&server, &backup).await?;
-    let report = run(&server, "topic purge compacted dropped").await?;
+    server.succeed(&backup).await?;
+    let report = server.succeed("topic purge compacted dropped").await?;
     let left = holders(&server, "secret")?;
     ensure!(left.is_empty(), "{left:?}");
     ensure!(report.contains("no topic \"dropped\"") && report.contains("are gone"), "{report}");
     for (keep, deleted) in [("1h", false), ("0s", true)] {
-        let report = run(&server, &format!("{backup} --keep {keep}")).await?;
+        let report = server.succeed(&format!("{backup} --keep {keep}")).await?;
         ensure!(report.contains("deleted: 0.") != deleted, "{report}");
     }
     let mut files = Vec::new();

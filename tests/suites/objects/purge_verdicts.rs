@@ -10,7 +10,6 @@ use ottla_wire::compress::compress;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use super::merges::run;
 use super::purge::holders;
 use super::*;
 
@@ -93,7 +92,7 @@ async fn a_purge_names_each_partition_that_keeps_an_erased_value() -> Result<()>
     producer.commit_transaction(SOON)?;
     topic::set_config(&bootstrap, Some("lagged"), "min.compaction.lag.ms", "0").await?;
     write(&server, "tail", keyed::encode(&[record("other", Some("value"))])).await?;
-    let report = run(&server, "topic purge").await?;
+    let report = server.succeed("topic purge").await?;
     let left = holders(&server, "secret")?;
     ensure!(
         left.is_empty() && report.contains("3 tombstones keep their keys"),
@@ -147,7 +146,7 @@ async fn a_foreign_object_beyond_the_deadline_is_a_finding_until_it_is_deleted()
         {
             wait.pause().await?;
         }
-        run(&server, "sweep run --foreign --yes").await?;
+        server.succeed("sweep run --foreign --yes").await?;
     }
     ensure!(!foreign.exists());
     scratch.done();
