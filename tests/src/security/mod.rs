@@ -25,6 +25,15 @@ pub const PASSWORD: &str = "correct-horse";
 /// The audience of tokens.
 pub const AUDIENCE: &str = "ottla";
 
+impl Ottla {
+    /// Turns authorization on, with [`ADMIN`] and [`PASSWORD`] as the bootstrap user.
+    pub fn with_acls(self) -> Self {
+        self.env("OTTLA__SECURITY__AUTHORIZATION", "true")
+            .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
+            .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
+    }
+}
+
 /// The files of a secured cluster, in one folder: `tls.crt`, `tls.key`, `ca.crt` and `password`.
 pub struct SecurityFiles {
     folder: PathBuf,

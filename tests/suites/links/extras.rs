@@ -15,10 +15,8 @@ async fn secured_clusters(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
     let node = |name| -> Result<Ottla> {
         let node = Ottla::new(scratch, name)?.with_http()?;
         Ok(node
-            .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+            .with_acls()
             .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-            .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-            .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
             .env("OTTLA__SECURITY__LINK_SECRET", "a-secret-of-links-that-is-long-enough")
             .env("OTTLA_USER", ADMIN)
             .env("OTTLA_PASSWORD", PASSWORD))

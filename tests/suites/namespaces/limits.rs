@@ -183,10 +183,8 @@ async fn the_login_of_a_super_user_is_taken_and_only_an_operator_learns_by_whom(
     let password = SecurityFiles::new(&scratch)?.path("password");
     let mut node = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .with_acls()
         .env("OTTLA__SECURITY__SUPER_USERS", "User:ops")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
         .env("OTTLA_USER", ADMIN)
         .env("OTTLA_PASSWORD", PASSWORD);
     node.start().await?;

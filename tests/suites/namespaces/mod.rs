@@ -57,10 +57,8 @@ impl TeamNode {
     /// The HTTP listeners need a login. Clients of the first Kafka listener are super users.
     async fn with_acls(scratch: &Scratch) -> Result<Self> {
         let node = Ottla::new(scratch, "ottla")?
-            .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+            .with_acls()
             .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-            .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-            .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
             .env("OTTLA_USER", ADMIN)
             .env("OTTLA_PASSWORD", PASSWORD);
         Self::start(node).await

@@ -88,9 +88,7 @@ async fn run_in_chromium(
         .env("OTTLA__MONITORING__INTERVAL", "1s")
         .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+        .with_acls();
     let urls: Vec<_> = cluster
         .brokers
         .iter()
@@ -137,10 +135,8 @@ async fn the_api_conforms_to_its_description() -> Result<()> {
     let mut node = Ottla::new(&scratch, "ottla")?
         .with_http()?
         .env("OTTLA__MONITORING__INTERVAL", "500ms")
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+        .with_acls()
+        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS");
     node.start().await?;
     let registry = node.registry().basic(ADMIN, PASSWORD);
     registry

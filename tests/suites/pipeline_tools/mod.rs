@@ -53,9 +53,7 @@ impl PipelineSite {
         std::fs::write(scratch.path().join("password"), PASSWORD)?;
         let node = Ottla::new(scratch, "ottla")?
             .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
-            .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-            .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-            .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+            .with_acls();
         let login = vec![["OTTLA_USER", ADMIN], ["OTTLA_PASSWORD", PASSWORD]];
         Self::start_with(scratch, node, login).await
     }

@@ -8,10 +8,8 @@ use super::*;
 async fn start_with_acls(scratch: &Scratch) -> Result<Ottla> {
     let mut server = Ottla::new(scratch, "server")?
         .with_http()?
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .with_acls()
         .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
         .env("OTTLA_USER", ADMIN)
         .env("OTTLA_PASSWORD", PASSWORD);
     server.start().await?;

@@ -14,10 +14,8 @@ use super::administration::cluster_path;
 async fn start(scratch: &Scratch) -> Result<Ottla> {
     let mut node = Ottla::new(scratch, "ottla")?
         .with_http()?
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+        .with_acls()
+        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS");
     node.start().await?;
     Ok(node)
 }

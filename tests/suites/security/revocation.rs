@@ -15,10 +15,7 @@ use ottla_tests::{Scratch, http, topic};
 use serde_json::Value;
 
 fn secured(node: Ottla) -> Ottla {
-    node.env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
-        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD)
+    node.env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT").with_acls()
 }
 
 /// Runs commands as the bootstrap user.

@@ -43,9 +43,7 @@ impl TenantSite {
             .env("OTTLA__SWEEP__INTERVAL", "1s")
             .env("OTTLA__SWEEP__CONDEMNED_DELAY", "1s")
             .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
-            .env("OTTLA__SECURITY__AUTHORIZATION", "true")
-            .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
-            .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+            .with_acls();
         node.start().await?;
         Ok(Self { node, folder })
     }
