@@ -1,4 +1,4 @@
-//! The schema registry and the REST API of a node, and a client of HTTP/1.1 that sends exactly what a test says.
+//! The HTTP APIs of a node, and a client of HTTP/1.1 that sends exactly what a test says.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,6 +33,11 @@ impl Ottla {
     /// A client of its REST API.
     pub fn rest(&self) -> ApiClient {
         self.client_of(REST_LISTEN)
+    }
+
+    /// A client of its admin port.
+    pub fn admin_api(&self) -> ApiClient {
+        ApiClient::new(SocketAddr::from(([127, 0, 0, 1], self.admin_port())))
     }
 
     fn client_of(&self, variable: &str) -> ApiClient {

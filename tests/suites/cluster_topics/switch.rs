@@ -1,7 +1,5 @@
 //! The switch of `__ottla_events` in `/v1` and in files, and the feature level that it shares with namespaces and policies.
 
-use std::net::SocketAddr;
-
 use anyhow::{Result, ensure};
 use ottla_tests::Scratch;
 use ottla_tests::api_client::ApiClient;
@@ -14,8 +12,7 @@ const PASSWORD: &str = "correct-horse";
 const ROUTE: &str = "/v1/events";
 
 fn api(node: &Ottla) -> ApiClient {
-    let address = SocketAddr::from(([127, 0, 0, 1], node.admin_port()));
-    ApiClient::new(address).header("ottla-command", "1")
+    node.admin_api().header("ottla-command", "1")
 }
 
 /// Checks that a script fails for this reason.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::Result;
 use ottla::{CutOptions, ErrorKind, Ottla, ProducerOptions, Record, Start};
 use ottla_tests::Scratch;
-use ottla_tests::api_client::ApiClient;
 use ottla_tests::wait::{SOON, Wait};
 use serde_json::{Value, json};
 
@@ -142,7 +141,7 @@ async fn a_cut_has_all_of_a_transaction_or_nothing_also_behind_an_open_one() -> 
     let reset = "ottla group reset-offsets g --topic a --to-cut two --create --yes -o json";
     let reset: Value = serde_json::from_str(&site.run(reset, 0).await?)?;
     assert_eq!(reset["items"][0]["partitions"][0]["after"], 9, "{reset}");
-    let admin = ApiClient::new(([127, 0, 0, 1], site.server.admin_port()).into());
+    let admin = site.server.admin_api();
     let preview = admin.get("/v1/offset-reset?group=g&topic=a&cut=one").await?.json(200)?;
     assert_eq!(preview["offsets"], json!([{"partition": 0, "from": 9, "to": 1}]));
     scratch.done();

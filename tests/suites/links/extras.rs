@@ -226,7 +226,7 @@ async fn a_stopped_topic_and_a_deleted_link_are_findings() -> Result<()> {
     until_copied(&west, "east").await?;
     topic::delete(&source, "orders").await?;
     topic::create(&source, "orders", 1).await?;
-    let admin = ApiClient::new(([127, 0, 0, 1], west.admin_port()).into());
+    let admin = west.admin_api();
     let findings = async || Ok(admin.get("/v1/findings").await?.text());
     let metrics = async || Ok(west.scrape().await?.text().to_owned());
     let stopped = ["link_topic_stopped", "link east has stopped copying topic orders"];

@@ -230,10 +230,8 @@ async fn an_administrator_manages_only_its_namespace(teams: &SecuredTeams) -> Re
     ] {
         teams.run_as("ada", refused).await.err().with_context(|| format!("ada may {refused}"))?;
     }
-    let admin_port = ([127, 0, 0, 1], teams.node.admin_port()).into();
-    let ada = ottla_tests::api_client::ApiClient::new(admin_port)
-        .over_tls(teams.files.authority.trusted())
-        .basic("ada", PASSWORD);
+    let ada =
+        teams.node.admin_api().over_tls(teams.files.authority.trusted()).basic("ada", PASSWORD);
     assert_eq!(ada.post("/v1/namespace", &json!({"name": "more"})).await?.status, 403);
     assert_eq!(ada.delete("/v1/namespace?name=service").await?.status, 403);
     for of_cluster in ["/v1/cuts", "/v1/links", "/v1/diagnostics"] {

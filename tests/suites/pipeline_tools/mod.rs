@@ -4,7 +4,6 @@ mod commands;
 mod declared;
 mod signals;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
@@ -116,8 +115,7 @@ impl PipelineSite {
     }
 
     fn api(&self) -> ApiClient {
-        let client = ApiClient::new(SocketAddr::from(([127, 0, 0, 1], self.node.admin_port())));
-        let client = client.header("ottla-command", "1");
+        let client = self.node.admin_api().header("ottla-command", "1");
         if self.login.is_empty() { client } else { client.basic(ADMIN, PASSWORD) }
     }
 }

@@ -6,8 +6,6 @@ mod rules;
 mod tenants;
 mod timeouts;
 
-use std::net::Ipv4Addr;
-
 use anyhow::{Context, Result, ensure};
 use ottla_tests::api_client::{ApiClient, ApiReply};
 use ottla_tests::ottla::Ottla;
@@ -47,7 +45,7 @@ fn column(list: &Value, pointer: &str) -> Value {
 
 impl TestedPipeline {
     fn at(server: &Ottla) -> Self {
-        let admin = ApiClient::new((Ipv4Addr::LOCALHOST, server.admin_port()).into());
+        let admin = server.admin_api();
         Self { admin: admin.header("ottla-command", "test"), rest: server.rest() }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ottla_tests::api_client::ApiClient;
 use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, AlterConfig, ResourceSpecifier};
 use rdkafka::client::DefaultClientContext;
@@ -54,7 +53,7 @@ async fn the_command_and_the_api_select_the_topics_that_have_all_tags() -> Resul
     let scratch = Scratch::new("policies-tag-filters")?;
     let node = Ottla::start_new(&scratch).await?;
     run(&node, example(include_str!("../../../docs/operations/tags.md"))?).await?;
-    let api = ApiClient::new(([127, 0, 0, 1], node.admin_port()).into());
+    let api = node.admin_api();
     for (filters, expected) in [
         (["team", "team"], &["carts", "wages"][..]),
         (["team", "pii"], &["wages"]),

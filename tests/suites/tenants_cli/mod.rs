@@ -5,7 +5,6 @@ mod commands;
 mod declared;
 mod routes;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
@@ -78,7 +77,6 @@ impl TenantSite {
     }
 
     fn api(&self, user: &str) -> ApiClient {
-        let address = SocketAddr::from(([127, 0, 0, 1], self.node.admin_port()));
-        ApiClient::new(address).header("ottla-command", "1").basic(user, PASSWORD)
+        self.node.admin_api().header("ottla-command", "1").basic(user, PASSWORD)
     }
 }
