@@ -1,6 +1,7 @@
 //! Which crate may know which, who owns the heavy dependencies, and which licences they may have.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -243,6 +244,37 @@ fn dependencies_between_crates_point_one_way() -> Result<()> {
                 || MAY_USE.iter().any(|(known, _)| name.strip_prefix("ottla-") == Some(known)),
             "{name} is new: say here what it may use"
         );
+    }
+    Ok(())
+}
+
+/// The folder of a crate, from the root of the checkout.
+fn folder(package: &Value) -> Result<PathBuf> {
+    let manifest = Path::new(text(package, "manifest_path"));
+    Ok(manifest.parent().context("no folder")?.strip_prefix(root())?.to_owned())
+}
+
+#[test]
+fn the_code_map_has_every_crate_above_those_that_it_uses() -> Result<()> {
+    let page = std::fs::read_to_string(root().join("docs/architecture.md"))?;
+    let metadata = metadata(&["--no-deps"])?;
+    let mut layers = BTreeMap::new();
+    for package in list(&metadata, "packages") {
+        let cell = format!("| `{}` |", folder(package)?.display());
+        let row = page.lines().find_map(|line| line.split_once(&cell));
+        let (before, _) = row.with_context(|| format!("the code map lacks {cell}"))?;
+        // A crate outside the product has no layer.
+        if let Ok(layer) = before.trim_matches(['|', ' ']).parse::<u32>() {
+            layers.insert(text(package, "name"), layer);
+        }
+    }
+    let manifests = manifests(false)?;
+    ensure!(layers.contains_key("ottla"), "the binary has no layer");
+    for (name, layer) in &layers {
+        for used in manifests[*name].iter().filter(|used| used.starts_with("ottla")) {
+            let is_lower = layers.get(used.as_str()).is_some_and(|lower| lower < layer);
+            ensure!(is_lower, "docs/architecture.md: {name} uses {used}, which is not below it");
+        }
     }
     Ok(())
 }
