@@ -5,11 +5,10 @@ mod metrics;
 mod switch;
 
 use anyhow::{Context, Result, ensure};
-use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, kcat, ports, process};
+use ottla_tests::{Scratch, kcat, ports, process, script};
 use serde_json::Value;
-use tokio::process::Command;
 
 const EVENTS: &str = "__ottla_events";
 const METRICS: &str = "__ottla_metrics";
@@ -26,11 +25,9 @@ fn with_red_listener(scratch: &Scratch) -> Result<(Ottla, String)> {
 /// Runs a script with `ottla` and `kcat`, whose commands have one broker as their target. Returns whether it has
 /// succeeded, and its output with its errors.
 async fn try_script(bootstrap: &str, script: &str) -> Result<(bool, String)> {
-    let folder = binary()?.parent().context("no folder")?.display().to_string();
     let kcat = kcat::command()?.as_std().get_program().display().to_string();
     let script = script.replace("localhost:9092", bootstrap).replace("kcat ", &format!("{kcat} "));
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", &script]).env_clear().env("PATH", format!("{folder}:/usr/bin:/bin"));
+    let mut shell = script::shell(&script)?;
     shell.env("OTTLA_BOOTSTRAP", bootstrap);
     let ended = process::output(shell, b"", SOON).await?;
     let printed = String::from_utf8([ended.stderr, ended.stdout].concat())?;

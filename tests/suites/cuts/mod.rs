@@ -3,12 +3,10 @@
 mod commands;
 mod consistency;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use ottla::{Cut, Options, Ottla, Record, Split};
-use ottla_tests::ottla::{Ottla as Server, binary};
-use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, process};
-use tokio::process::Command;
+use ottla_tests::ottla::Ottla as Server;
+use ottla_tests::{Scratch, script};
 
 /// A node with its bucket in a folder.
 struct CutSite {
@@ -27,15 +25,9 @@ impl CutSite {
 
     /// Runs a script that must end with this code. Returns its output, and after a failure its errors.
     async fn run(&self, script: &str, code: i32) -> Result<String> {
-        let folder = binary()?.parent().context("no folder")?.display().to_string();
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", script]).env_clear().env("PATH", format!("{folder}:/usr/bin:/bin"));
+        let mut shell = script::shell(script)?;
         shell.env("OTTLA_ADMIN", format!("127.0.0.1:{}", self.server.admin_port()));
-        let ended = process::output(shell, b"", SOON).await?;
-        let output = String::from_utf8(ended.stdout)?;
-        let errors = String::from_utf8(ended.stderr)?;
-        ensure!(ended.status.code() == Some(code), "{script}: {}\n{output}{errors}", ended.status);
-        Ok(if code == 0 { output } else { errors })
+        script::exits_with(shell, code).await
     }
 
     async fn says(&self, script: &str, code: i32, part: &str) -> Result<()> {

@@ -8,12 +8,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use ottla_tests::api_client::ApiClient;
-use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::ottla::Ottla;
 use ottla_tests::security::{ADMIN, PASSWORD};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, process};
+use ottla_tests::{Scratch, script};
 use serde_json::Value;
-use tokio::process::Command;
 
 /// Defines `answer PIPELINE.STAGE COUNT FIELDS`, which gives the first tasks of a stage a result with these fields.
 const FUNCTIONS: &str = r#"
@@ -71,18 +70,12 @@ impl PipelineSite {
 
     /// Runs a script that must end with this code. Returns its output, and after a failure its errors.
     async fn run(&self, script: &str, code: i32) -> Result<String> {
-        let programs = binary()?.parent().context("no folder")?.display().to_string();
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &format!("{FUNCTIONS}{script}")]).current_dir(&self.folder).env_clear();
-        shell.env("PATH", format!("{programs}:/usr/bin:/bin")).env("HOME", &self.folder);
+        let mut shell = script::shell(&format!("{FUNCTIONS}{script}"))?;
+        shell.current_dir(&self.folder).env("HOME", &self.folder);
         shell.env("OTTLA_BOOTSTRAP", self.node.bootstrap());
         shell.env("OTTLA_ADMIN", format!("127.0.0.1:{}", self.node.admin_port()));
         shell.envs(self.login.iter().map(|[name, value]| (name, value)));
-        let ended = process::output(shell, b"", SOON).await?;
-        let output = String::from_utf8(ended.stdout)?;
-        let errors = String::from_utf8(ended.stderr)?;
-        ensure!(ended.status.code() == Some(code), "{script}: {}\n{output}{errors}", ended.status);
-        Ok(if code == 0 { output } else { errors })
+        script::exits_with(shell, code).await
     }
 
     /// The script must print all these parts. Runs of spaces count as one.

@@ -5,16 +5,13 @@ mod storage_classes;
 mod tags;
 
 use anyhow::{Context, Result, ensure};
-use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, process, topic};
-use tokio::process::Command;
+use ottla_tests::{Scratch, process, script, topic};
 
 /// Runs a script against a node. Returns whether it succeeded, with its output and its errors.
 async fn shell(node: &Ottla, script: &str) -> Result<(bool, String)> {
-    let folder = binary()?.parent().context("no folder")?.display().to_string();
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", script]).env_clear().env("PATH", format!("{folder}:/usr/bin:/bin"));
+    let mut shell = script::shell(script)?;
     shell.env("OTTLA_ADMIN", format!("127.0.0.1:{}", node.admin_port()));
     let ended = process::output(shell, b"", SOON).await?;
     Ok((ended.status.success(), String::from_utf8([ended.stdout, ended.stderr].concat())?))

@@ -4,11 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, process};
+use ottla_tests::{Scratch, process, script};
 use serde_json::{Value, json};
-use tokio::process::Command;
 
 use super::start;
 
@@ -42,9 +41,8 @@ impl Terminal {
 
     /// Runs a line that must end with `code`. Returns its output, and after a failure also its errors.
     pub(super) async fn run(&self, line: &str, code: i32) -> Result<String> {
-        let path = format!("{}:/usr/bin:/bin", binary()?.parent().context("no folder")?.display());
-        let mut shell = Command::new("sh");
-        shell.arg("-c").arg(line).current_dir(&self.folder).env_clear().env("PATH", path);
+        let mut shell = script::shell(line)?;
+        shell.current_dir(&self.folder);
         shell.env("HOME", &self.folder).env("OTTLA_BOOTSTRAP", &self.bootstrap);
         let ended = process::output(shell, b"", SOON).await?;
         let output = String::from_utf8(ended.stdout)?;

@@ -7,13 +7,11 @@ mod routes;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use ottla_tests::api_client::ApiClient;
-use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::ottla::Ottla;
 use ottla_tests::security::{ADMIN, PASSWORD};
-use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, process};
-use tokio::process::Command;
+use ottla_tests::{Scratch, script};
 
 /// Defines `as USER COMMAND…`, and `lead NAMESPACE USER`, which creates an administrator of a namespace.
 const FUNCTIONS: &str = r#"
@@ -49,17 +47,11 @@ impl TenantSite {
 
     /// Runs a script as the operator. It must end with this code. Returns its output, and after a failure its errors.
     async fn run(&self, script: &str, code: i32) -> Result<String> {
-        let programs = binary()?.parent().context("no folder")?.display().to_string();
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &format!("{FUNCTIONS}{script}")]).current_dir(&self.folder).env_clear();
-        shell.env("PATH", format!("{programs}:/usr/bin:/bin")).env("HOME", &self.folder);
+        let mut shell = script::shell(&format!("{FUNCTIONS}{script}"))?;
+        shell.current_dir(&self.folder).env("HOME", &self.folder);
         shell.env("OTTLA_BOOTSTRAP", self.node.bootstrap());
         shell.env("OTTLA_USER", ADMIN).env("OTTLA_PASSWORD", PASSWORD);
-        let ended = process::output(shell, b"", SOON).await?;
-        let output = String::from_utf8(ended.stdout)?;
-        let errors = String::from_utf8(ended.stderr)?;
-        ensure!(ended.status.code() == Some(code), "{script}: {}\n{output}{errors}", ended.status);
-        Ok(if code == 0 { output } else { errors })
+        script::exits_with(shell, code).await
     }
 
     async fn says(&self, script: &str, code: i32, part: &str) -> Result<()> {
