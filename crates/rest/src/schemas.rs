@@ -10,7 +10,8 @@ use ottla_registry::{
     LookUpOptions, NewSchema, RegisterOptions, RegistryCall, RegistryError, RegistryErrorKind,
     RegistryResult, SubjectName, SubjectVersion, VersionSelector, Visibility,
 };
-use ottla_schemas::{Schema, SchemaFormat, SchemaKey, WorkBudget, framing};
+use ottla_schemas::framing::{self, RecordPart};
+use ottla_schemas::{Schema, SchemaFormat, SchemaKey, WorkBudget};
 use ottla_service::{Caller, TopicKey};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -18,35 +19,6 @@ use serde::Deserialize;
 use crate::errors::{INVALID_SCHEMA, failure, unavailable};
 use crate::formats::EmbeddedFormat;
 use crate::state::RestBackend;
-
-/// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RecordPart {
-    Key,
-    Value,
-}
-
-impl RecordPart {
-    /// Its name in messages and subjects.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Key => "key",
-            Self::Value => "value",
-        }
-    }
-
-    /// The header in which a serializer may name its schema.
-    pub fn schema_header(self) -> &'static [u8] {
-        match self {
-            Self::Key => framing::KEY_SCHEMA_HEADER.as_bytes(),
-            Self::Value => framing::VALUE_SCHEMA_HEADER.as_bytes(),
-        }
-    }
-
-    fn subject_of(self, topic: &str) -> RegistryResult<SubjectName> {
-        SubjectName::parse(&format!("{topic}-{}", self.name()))
-    }
-}
 
 /// The way in which a request names a schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -203,7 +175,9 @@ impl<'a> WriterSchemas<'a> {
             return SubjectName::parse(subject).map_err(of_part);
         }
         let record_name = match (choice.strategy, &choice.source) {
-            (SubjectStrategy::Topic, _) => return part.subject_of(self.topic).map_err(of_part),
+            (SubjectStrategy::Topic, _) => {
+                return SubjectName::parse(&part.subject(self.topic)).map_err(of_part);
+            }
             (_, SchemaSource::Id(id)) => {
                 let found = registry.by_key(SchemaKey::Id(*id), None).await.map_err(of_part)?;
                 registry.parsed(&found).await.map_err(of_part)?.record_name(&[0])
@@ -294,7 +268,7 @@ impl ReaderSchemas {
             None => (caller.namespace(), named.topic),
         };
         let registry = backend.registry.for_records(caller, owner);
-        let subject = named.part.subject_of(own_name).ok();
+        let subject = SubjectName::parse(&named.part.subject(own_name)).ok();
         let found = async {
             let found = registry.by_key(named.key, subject.as_ref()).await?;
             registry.parsed(&found).await

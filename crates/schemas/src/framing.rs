@@ -24,6 +24,38 @@ pub const VALUE_SCHEMA_HEADER: &str = "__value_schema_id";
 const MAGIC_ID: u8 = 0;
 const MAGIC_GUID: u8 = 1;
 
+/// The key or the value of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordPart {
+    /// The key.
+    Key,
+    /// The value.
+    Value,
+}
+
+impl RecordPart {
+    /// Its name in messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        }
+    }
+
+    /// The header in which a serializer may name its schema.
+    pub fn schema_header(self) -> &'static [u8] {
+        match self {
+            Self::Key => KEY_SCHEMA_HEADER.as_bytes(),
+            Self::Value => VALUE_SCHEMA_HEADER.as_bytes(),
+        }
+    }
+
+    /// The subject of its schemas in a topic, such as `orders-value`.
+    pub fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", self.name())
+    }
+}
+
 /// The parts of a key or value that follow the name of its schema.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FramedPayload<'a> {

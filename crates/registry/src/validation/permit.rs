@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ottla_control_api::topic_configs::SchemaValidation;
 use ottla_model::NamespaceName;
+use ottla_schemas::framing::RecordPart;
 use ottla_schemas::{Schema, SchemaKey};
 use ottla_service::ClientTopic;
 use uuid::Uuid;
@@ -17,17 +18,10 @@ use crate::error::{RegistryErrorKind, RegistryResult};
 use crate::subject::SubjectName;
 use crate::version::{FoundSchema, SchemaUse, Visibility};
 
-/// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RecordSide {
-    Key,
-    Value,
-}
-
 /// A schema that keys or values name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SchemaClaim {
-    pub side: RecordSide,
+    pub side: RecordPart,
     pub key: SchemaKey,
 }
 
@@ -72,24 +66,12 @@ fn own_name(topic: &ClientTopic) -> &str {
     NamespaceName::split(topic.stored_name().as_str()).1
 }
 
-impl RecordSide {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Key => "key",
-            Self::Value => "value",
-        }
-    }
-
-    fn subject(self, topic: &ClientTopic) -> RegistryResult<SubjectName> {
-        SubjectName::parse(&format!("{}-{}", own_name(topic), self.name()))
-    }
-}
-
 impl TopicSubjects {
     /// Asks the leader.
     pub async fn read(call: &RegistryCall<'_>, topic: &ClientTopic) -> RegistryResult<Self> {
-        let value = call.unaliased(&RecordSide::Value.subject(topic)?).await?;
-        let key = RecordSide::Key.subject(topic)?;
+        let subject = |part: RecordPart| SubjectName::parse(&part.subject(own_name(topic)));
+        let value = call.unaliased(&subject(RecordPart::Value)?).await?;
+        let key = subject(RecordPart::Key)?;
         let key = match call.versions(&key, Visibility::Live).await {
             Ok(_) => Some(call.unaliased(&key).await?),
             Err(error) if error.is_not_found() => None,
@@ -110,7 +92,7 @@ impl PermitLookUp<'_> {
     /// Fails only if the registry has no answer.
     pub async fn permit(&self, claim: SchemaClaim) -> RegistryResult<SchemaPermit> {
         let subject = match (claim.side, &self.subjects.key) {
-            (RecordSide::Key, Some(subject)) => subject,
+            (RecordPart::Key, Some(subject)) => subject,
             _ => &self.subjects.value,
         };
         let name = match claim.key {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use ottla_control_api::topic_configs::SchemaValidation;
-use ottla_schemas::framing::{self, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
+use ottla_schemas::framing::{self, RecordPart};
 use ottla_service::{BatchRejection, ServiceError, ServiceErrorKind, TopicBatches};
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::FetchedRecord;
@@ -13,7 +13,7 @@ use ottla_wire::record_cursor::{ContentLimits, CursorRecord, FetchedBatchCursor}
 use tokio::time::Instant;
 
 use super::limits::{HEADERS_MAX, NAMED_SCHEMAS_MAX, REASON_CHARS_MAX, RECORD_BYTES_MAX};
-use super::permit::{RecordSide, SchemaClaim, SchemaPermit};
+use super::permit::{SchemaClaim, SchemaPermit};
 
 /// The batches of a topic, and the parts of their records that are checked.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ pub struct BatchVerdicts {
 /// A key or a value that is checked, with its schema header.
 #[derive(Clone, Copy)]
 struct FramedData<'a> {
-    side: RecordSide,
+    side: RecordPart,
     data: &'a [u8],
     header: Option<&'a [u8]>,
 }
@@ -116,7 +116,7 @@ impl ValidationScan {
         let fault = |reason: &dyn std::fmt::Display| RecordFault {
             reason: format!("invalid {}: {reason}", side.name()),
             // The subject of the keys may have been deleted.
-            may_be_stale: side == RecordSide::Key,
+            may_be_stale: side == RecordPart::Key,
         };
         let claim = framed.claim().map_err(|error| fault(&error))?;
         let permit = permits.get(&claim).ok_or_else(|| {
@@ -144,13 +144,13 @@ impl ValidationScan {
         &self,
         record: &'a FetchedRecord<'a>,
     ) -> impl Iterator<Item = FramedData<'a>> {
-        let framed = |side, data, name: &str| {
-            let header = record.headers.iter().rfind(|(found, _)| *found == name.as_bytes());
+        let framed = |side: RecordPart, data| {
+            let header = record.headers.iter().rfind(|(name, _)| *name == side.schema_header());
             FramedData { side, data, header: header.and_then(|(_, value)| *value) }
         };
         let key = record.key.filter(|_| self.checks_keys && record.value.is_some());
-        let key = key.map(|data| framed(RecordSide::Key, data, KEY_SCHEMA_HEADER));
-        let value = record.value.map(|data| framed(RecordSide::Value, data, VALUE_SCHEMA_HEADER));
+        let key = key.map(|data| framed(RecordPart::Key, data));
+        let value = record.value.map(|data| framed(RecordPart::Value, data));
         key.into_iter().chain(value)
     }
 

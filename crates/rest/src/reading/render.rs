@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use ottla_http_server::HttpResult;
 use ottla_model::Offset;
-use ottla_schemas::framing;
+use ottla_schemas::framing::{self, RecordPart};
 use ottla_service::Caller;
 use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
@@ -16,7 +16,7 @@ use crate::cloud_events::CloudEvent;
 use crate::formats::{EmbeddedFormat, RecordFormats};
 use crate::json_text::{checked_json, put_base64, put_compact, put_json};
 use crate::limits::{RECORD_JSON_BYTES_MAX, SCHEMAS_PER_PAGE_MAX};
-use crate::schemas::{ReaderSchemas, RecordPart, SchemaOfPart};
+use crate::schemas::{ReaderSchemas, SchemaOfPart};
 use crate::state::RestBackend;
 
 /// A record.

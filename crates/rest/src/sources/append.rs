@@ -7,6 +7,7 @@ use ottla_appends::{
     AppendCondition, OrderedAppend, PositionedRecord, SourcePosition, SourceWriter,
 };
 use ottla_http_server::{HttpRequest, HttpResponse, HttpResult};
+use ottla_schemas::framing::RecordPart;
 use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -19,7 +20,7 @@ use crate::errors::{KEY_SCHEMA_MISSING, UNPROCESSABLE, VALUE_SCHEMA_MISSING, fai
 use crate::formats::EmbeddedFormat;
 use crate::json_text::BoundedList;
 use crate::limits::{PRODUCE_BYTES_MAX, RECORDS_PER_PRODUCE_MAX, TOPICS_MAX};
-use crate::schemas::{RecordPart, SchemaSource, WriterSchema, WriterSchemas};
+use crate::schemas::{SchemaSource, WriterSchema, WriterSchemas};
 use crate::time::SentTimestamp;
 use crate::writing::{RecordEncoder, SentHeaders, SentRecordV2, malformed};
 

@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use ottla_http_server::{HttpRequest, HttpResponse, HttpResult};
+use ottla_schemas::framing::RecordPart;
 use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -17,7 +18,7 @@ use crate::formats::EmbeddedFormat;
 use crate::json_text::BoundedList;
 use crate::limits::{PRODUCE_BYTES_MAX, RECORDS_PER_PRODUCE_MAX};
 use crate::metadata::named_partition;
-use crate::schemas::{RecordPart, SchemaSource, WriterSchema, WriterSchemas};
+use crate::schemas::{SchemaSource, WriterSchema, WriterSchemas};
 use crate::time::SentTimestamp;
 
 /// Records, with the schemas of their keys and values if their format has any.

@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use ottla_http_server::{HttpError, json_fault};
 use ottla_model::TimestampMs;
+use ottla_schemas::framing::RecordPart;
 use ottla_service::records::{NewRecord, RecordHeader};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -14,7 +15,7 @@ use crate::errors::{
 use crate::formats::EmbeddedFormat;
 use crate::json_text::{BoundedList, compact, decode_base64, text_of};
 use crate::limits::{ENCODED_BYTES_MAX, WRITTEN_HEADERS_MAX};
-use crate::schemas::{RecordPart, WriterSchema};
+use crate::schemas::WriterSchema;
 use crate::time::SentTimestamp;
 
 /// A header of a record. Names may repeat.

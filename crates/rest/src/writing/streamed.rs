@@ -13,6 +13,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 use ottla_http_server::{
     BodyChunks, HttpCaller, HttpError, HttpRequest, HttpReservation, HttpResponse, HttpResult,
 };
+use ottla_schemas::framing::RecordPart;
 use ottla_service::records::NewRecord;
 
 use super::TopicAppender;
@@ -30,7 +31,7 @@ use crate::limits::{
     INLINE_WORK_BYTES_MAX, PRODUCE_BYTES_MAX, STREAM_PART_BYTES, STREAM_PART_RECORDS,
     STREAM_PARTS_IN_FLIGHT,
 };
-use crate::schemas::{RecordPart, WriterSchemas};
+use crate::schemas::WriterSchemas;
 use crate::time::to_rfc3339;
 
 /// The request of a streamed produce, as far as it is read.

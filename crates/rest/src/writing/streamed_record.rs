@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use ottla_http_server::HttpResult;
+use ottla_schemas::framing::RecordPart;
 use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use super::splitter::{SplitFault, SplitObject};
 use crate::errors::{BAD_REQUEST, RECORD_TOO_LARGE, failure};
 use crate::formats::EmbeddedFormat;
 use crate::limits::PRODUCE_BYTES_MAX;
-use crate::schemas::{RecordPart, SchemaSource, SubjectStrategy, WantedSchema, WriterSchema};
+use crate::schemas::{SchemaSource, SubjectStrategy, WantedSchema, WriterSchema};
 use crate::time::SentTimestamp;
 
 /// A record. A request has any number of these objects, one after the other.

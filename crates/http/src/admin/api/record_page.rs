@@ -5,6 +5,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use memchr::memmem::Finder;
+use ottla_schemas::framing::RecordPart;
 use ottla_service::FetchedRecords;
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 
 use super::newest::NewestRanking;
 use super::record_cursor::UnreadRange;
-use super::record_schemas::{FieldDecoding, PageSchemas, SchemaOfRecord, SchemaSide};
+use super::record_schemas::{FieldDecoding, PageSchemas, SchemaOfRecord};
 
 /// The decompressed bytes of one batch, and those that end a request.
 const DECODED_BYTES_MAX: usize = 32 << 20;
@@ -295,8 +296,8 @@ impl RecordScan {
 
     /// Returns whether the record matches the filter.
     fn add_record(&mut self, partition: i32, record: FetchedRecord<'_>) -> bool {
-        let decoded_key = self.decode(&record, SchemaSide::Key);
-        let decoded_value = self.decode(&record, SchemaSide::Value);
+        let decoded_key = self.decode(&record, RecordPart::Key);
+        let decoded_value = self.decode(&record, RecordPart::Value);
         let has_match = |decoding: &Option<FieldDecoding>| {
             let json = decoding.as_ref().and_then(|decoding| decoding.json.as_ref().ok());
             json.is_some_and(|json| self.filter.find(json.as_bytes()).is_some())
@@ -326,7 +327,7 @@ impl RecordScan {
         true
     }
 
-    fn decode(&mut self, record: &FetchedRecord<'_>, side: SchemaSide) -> Option<FieldDecoding> {
+    fn decode(&mut self, record: &FetchedRecord<'_>, side: RecordPart) -> Option<FieldDecoding> {
         let scan = self.by_schema.as_mut()?;
         let began = Instant::now();
         let decoding = scan.schemas.decode(record, side)?;

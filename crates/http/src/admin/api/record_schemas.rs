@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_registry::{RegistryCall, RegistryResult, SubjectName};
-use ottla_schemas::framing::{self, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
+use ottla_schemas::framing::{self, RecordPart};
 use ottla_schemas::{Schema, SchemaKey};
 use ottla_wire::fetched::FetchedRecord;
 use schemars::JsonSchema;
@@ -16,17 +16,10 @@ use serde::Serialize;
 /// The schemas that one request reads. A record that names a further one begins the next page.
 const PAGE_SCHEMAS_MAX: usize = 32;
 
-/// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum SchemaSide {
-    Key,
-    Value,
-}
-
 /// A schema as a record names it. The side selects the subject, and so the context of an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NamedSchema {
-    side: SchemaSide,
+    side: RecordPart,
     key: SchemaKey,
 }
 
@@ -38,12 +31,12 @@ struct FramedField<'a> {
 }
 
 impl<'a> FramedField<'a> {
-    fn of(record: &FetchedRecord<'a>, side: SchemaSide) -> Option<Self> {
-        let (data, header_name) = match side {
-            SchemaSide::Key => (record.key?, KEY_SCHEMA_HEADER),
-            SchemaSide::Value => (record.value?, VALUE_SCHEMA_HEADER),
+    fn of(record: &FetchedRecord<'a>, side: RecordPart) -> Option<Self> {
+        let data = match side {
+            RecordPart::Key => record.key?,
+            RecordPart::Value => record.value?,
         };
-        let header = record.headers.iter().rfind(|(name, _)| *name == header_name.as_bytes());
+        let header = record.headers.iter().rfind(|(name, _)| *name == side.schema_header());
         let header = header.and_then(|(_, value)| *value);
         // A small 64-bit number begins like the id 0.
         let key = framing::key_of(data, header).ok()?;
@@ -89,7 +82,7 @@ impl PageSchemas {
     /// Whether all schemas of `record` are read. Otherwise they are noted, as far as the page has room.
     pub fn prepare(&mut self, record: &FetchedRecord<'_>) -> bool {
         let mut is_ready = true;
-        for side in [SchemaSide::Key, SchemaSide::Value] {
+        for side in [RecordPart::Key, RecordPart::Value] {
             let Some(FramedField { schema, .. }) = FramedField::of(record, side) else { continue };
             if self.known.contains_key(&schema) {
                 continue;
@@ -123,7 +116,7 @@ impl PageSchemas {
     }
 
     /// Decodes one side of a prepared record. `None` if it names no schema.
-    pub fn decode(&self, record: &FetchedRecord<'_>, side: SchemaSide) -> Option<FieldDecoding> {
+    pub fn decode(&self, record: &FetchedRecord<'_>, side: RecordPart) -> Option<FieldDecoding> {
         let field = FramedField::of(record, side)?;
         Some(match self.known.get(&field.schema)? {
             Ok(schema) => FieldDecoding {
@@ -141,8 +134,7 @@ async fn read(
     topic: &str,
     named: NamedSchema,
 ) -> RegistryResult<ReadSchema> {
-    let suffix = if named.side == SchemaSide::Key { "key" } else { "value" };
-    let subject = SubjectName::parse(&format!("{topic}-{suffix}")).ok();
+    let subject = SubjectName::parse(&named.side.subject(topic)).ok();
     let found = registry.by_key(named.key, subject.as_ref()).await?;
     let used = registry.shown_use(&found, subject.as_ref());
     let description = SchemaOfRecord {

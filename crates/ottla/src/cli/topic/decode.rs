@@ -12,7 +12,7 @@ use ottla_client::limits::{
 };
 use ottla_client::reader::TopicReader;
 use ottla_client::registry::RegistryClient;
-use ottla_schemas::framing::{self, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
+use ottla_schemas::framing::{self, RecordPart};
 use ottla_schemas::{Schema, SchemaKey};
 use ottla_wire::fetched::FetchedRecord;
 use tokio::time::Instant;
@@ -80,28 +80,6 @@ pub struct DecodedKeyValue {
     pub value: DecodedText,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum DecodedSide {
-    Key,
-    Value,
-}
-
-impl DecodedSide {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Key => "key",
-            Self::Value => "value",
-        }
-    }
-
-    fn header(self) -> &'static str {
-        match self {
-            Self::Key => KEY_SCHEMA_HEADER,
-            Self::Value => VALUE_SCHEMA_HEADER,
-        }
-    }
-}
-
 /// The registry's answer about a schema.
 struct SchemaAnswer {
     schema: Result<Schema, String>,
@@ -114,7 +92,7 @@ pub struct TopicDecoder {
     topic: String,
     parts: DecodedParts,
     /// By side too, since the subjects of keys and values can be in different contexts.
-    answers: BTreeMap<(DecodedSide, SchemaKey), SchemaAnswer>,
+    answers: BTreeMap<(RecordPart, SchemaKey), SchemaAnswer>,
     answer_bytes: usize,
     warnings: usize,
 }
@@ -155,10 +133,10 @@ impl TopicDecoder {
     async fn decode(&mut self, partition: i32, record: &FetchedRecord<'_>) -> DecodedKeyValue {
         let mut decoded = DecodedKeyValue::default();
         if self.parts != DecodedParts::Value {
-            decoded.key = self.decode_side(DecodedSide::Key, record).await;
+            decoded.key = self.decode_side(RecordPart::Key, record).await;
         }
         if self.parts != DecodedParts::Key {
-            decoded.value = self.decode_side(DecodedSide::Value, record).await;
+            decoded.value = self.decode_side(RecordPart::Value, record).await;
         }
         for (side, text) in [("key", &decoded.key), ("value", &decoded.value)] {
             if let Some(Err(reason)) = text {
@@ -171,14 +149,14 @@ impl TopicDecoder {
         decoded
     }
 
-    async fn decode_side(&mut self, side: DecodedSide, record: &FetchedRecord<'_>) -> DecodedText {
-        let data = if side == DecodedSide::Key { record.key } else { record.value }?;
-        let header = record.headers.iter().rfind(|(name, _)| *name == side.header().as_bytes());
+    async fn decode_side(&mut self, side: RecordPart, record: &FetchedRecord<'_>) -> DecodedText {
+        let data = if side == RecordPart::Key { record.key } else { record.value }?;
+        let header = record.headers.iter().rfind(|(name, _)| *name == side.schema_header());
         let header = header.and_then(|(_, value)| *value);
         let key = framing::key_of(data, header);
         // Keys are often plain text or numbers, and a small 64-bit number begins like the id 0.
         let is_plain = !matches!(key, Ok(SchemaKey::Guid(_) | SchemaKey::Id(1..)));
-        if is_plain && side == DecodedSide::Key && self.parts == DecodedParts::All {
+        if is_plain && side == RecordPart::Key && self.parts == DecodedParts::All {
             return None;
         }
         Some(match key {
@@ -187,12 +165,12 @@ impl TopicDecoder {
         })
     }
 
-    async fn schema(&mut self, side: DecodedSide, key: SchemaKey) -> &SchemaAnswer {
+    async fn schema(&mut self, side: RecordPart, key: SchemaKey) -> &SchemaAnswer {
         let is_usable = |answer: &SchemaAnswer| {
             answer.schema.is_ok() || answer.received.elapsed() < SCHEMA_FAILURE_REUSE
         };
         if !self.answers.get(&(side, key)).is_some_and(is_usable) {
-            let subject = format!("{}-{}", self.topic, side.name());
+            let subject = side.subject(&self.topic);
             let schema = self.registry.parsed(key, Some(&subject)).await;
             let schema = schema.map_err(|failure| failure.to_string());
             let bytes =
