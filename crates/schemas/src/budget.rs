@@ -37,9 +37,4 @@ impl WorkBudget {
         self.steps_left = steps_left.unwrap_or(0);
         steps_left.map(drop).ok_or(BudgetExceeded)
     }
-
-    /// The steps that remain.
-    pub fn steps_left(&self) -> u64 {
-        self.steps_left
-    }
 }
