@@ -18,6 +18,7 @@ use tracing::info;
 
 use super::group::{ClassicGroup, ClassicGroupState, Existence};
 use super::members::{Member, PendingMember};
+use super::metadata::duration_of;
 use super::rebalance::JoinTimer;
 use crate::budget::{Charge, MemoryPriority};
 use crate::error::GroupError;
@@ -30,18 +31,14 @@ use crate::request::{JoinGroup, RequestId};
 use crate::response::GroupResponse;
 use crate::sizes::{self, MemberSize};
 
-fn milliseconds(ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
-}
-
 impl JoinGroup {
     pub(crate) fn session_timeout(&self) -> Duration {
-        milliseconds(self.session_timeout_ms)
+        duration_of(self.session_timeout_ms)
     }
 
     pub(crate) fn rebalance_timeout(&self) -> Duration {
         let ms = self.rebalance_timeout_ms;
-        let timeout = milliseconds(if ms < 0 { self.session_timeout_ms } else { ms });
+        let timeout = duration_of(if ms < 0 { self.session_timeout_ms } else { ms });
         timeout.min(REBALANCE_TIMEOUT_MAX)
     }
 

@@ -24,7 +24,7 @@ use crate::limits::REBALANCE_TIMEOUT_MAX;
 use crate::options::GroupOptions;
 use crate::sizes;
 
-/// A stored timeout.
+/// A timeout of a request or of a stored member. A negative one is zero.
 pub(crate) fn duration_of(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

@@ -253,7 +253,7 @@ fn subscription(
 
 /// The time that a member may take to give up partitions.
 pub(crate) fn rebalance_timeout(ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0)).min(REBALANCE_TIMEOUT_MAX)
+    crate::classic::duration_of(ms).min(REBALANCE_TIMEOUT_MAX)
 }
 
 /// The member after a heartbeat. `session_end` is renewed with the response.
