@@ -26,7 +26,7 @@ use super::pipeline::CommitPipeline;
 use super::progress::{CommitProgress, CommitTimes, OutcomeCounts, WriterEnd};
 use super::seal::{SealDecision, SealFacts, SealOptions, SealPolicy, SealReason};
 use super::stall::StallDetector;
-use super::upload::{UploadMetrics, UploadedObject, Uploader};
+use super::upload::{UploadMetrics, UploadedObject, Uploader, sleep_until};
 use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
 use crate::limits::{
@@ -400,10 +400,4 @@ async fn in_time<T>(call: CallFuture<T>) -> Result<T, CallError> {
     tokio::time::timeout(COMMIT_TIME_MAX, call).await.unwrap_or_else(|_| {
         Err(CallError::OutcomeUnknown(format!("timed out after {COMMIT_TIME_MAX:?}")))
     })
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    if let Some(at) = at {
-        tokio::time::sleep_until(at).await;
-    }
 }

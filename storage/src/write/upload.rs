@@ -236,7 +236,8 @@ impl Uploader {
     }
 }
 
-async fn sleep_until(at: Option<Instant>) {
+/// A timer for a branch of `select!` that is disabled without a time.
+pub(super) async fn sleep_until(at: Option<Instant>) {
     if let Some(at) = at {
         tokio::time::sleep_until(at).await;
     }
