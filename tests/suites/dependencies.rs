@@ -33,7 +33,7 @@ const MAY_USE: &[(&str, &str)] = &[
     // Its tests use the last two.
     ("state", "model format control-api env rpc"),
     ("jobs", "model env telemetry format control-api test-kit"),
-    ("archive", "model env format object-io control-api state test-kit"),
+    ("archive", "model env format object-io control-api state"),
     ("storage", "model env telemetry format wire object-io rpc control-api jobs test-kit"),
     (
         "control-plane",
@@ -94,7 +94,7 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "operations",
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         node monitor archive service client sasl authorizer test-kit tls schemas links pipelines",
+         node monitor archive service client sasl authorizer test-kit schemas links pipelines",
     ),
     (
         "library",
@@ -276,6 +276,48 @@ fn the_code_map_has_every_crate_above_those_that_it_uses() -> Result<()> {
             ensure!(is_lower, "docs/architecture.md: {name} uses {used}, which is not below it");
         }
     }
+    Ok(())
+}
+
+/// Dependencies that no source of their crate names. The list only gets shorter.
+const UNNAMED: &[&str] = &[
+    "ottla-operations: ottla-authorizer",
+    "ottla-registry: ottla-telemetry",
+    "ottla-registry: tracing",
+    "ottla-schemas: md-5",
+    "ottla-schemas: serde",
+    "ottla-sim: ottla-broker",
+    // The packages of other languages load its shared library.
+    "ottla-tests: ottla-c",
+];
+
+#[test]
+fn every_dependency_is_used() -> Result<()> {
+    let paths = super::sources()?;
+    let metadata = metadata(&["--no-deps"])?;
+    let mut unused = Vec::new();
+    for package in list(&metadata, "packages") {
+        let folder = folder(package)?;
+        let mut source = String::new();
+        for path in paths.iter().filter(|path| path.starts_with(&folder)) {
+            source += &std::fs::read_to_string(root().join(path))?;
+        }
+        for dependency in list(package, "dependencies") {
+            let name = text(dependency, "name");
+            let in_code = match name {
+                "md-5" => "md5".to_owned(),
+                "rustls-webpki" => "webpki".to_owned(),
+                _ => name.replace('-', "_"),
+            };
+            let entry = format!("{}: {name}", text(package, "name"));
+            let is_named =
+                ["::", " as "].iter().any(|next| source.contains(&format!("{in_code}{next}")));
+            if !is_named && !UNNAMED.contains(&entry.as_str()) {
+                unused.push(entry);
+            }
+        }
+    }
+    ensure!(unused.is_empty(), "remove these from their manifests:\n{}", unused.join("\n"));
     Ok(())
 }
 
