@@ -25,7 +25,7 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::BasicNode;
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
@@ -33,6 +33,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use ottla_model::{BrokerId, HostPort};
 use ottla_rpc::{Method, Peers, RpcError};
 
+use super::messages::append::AppendReply;
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::{MessageBody, decode_reply, encode_request};
 use super::snapshot_sender::send_snapshot;
@@ -138,10 +139,12 @@ impl RaftNetworkV2<TypeConfig> for MemberConnection {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let is_heartbeat = request.entries.is_empty();
         let within = if is_heartbeat { option.hard_ttl() } else { APPEND_DEADLINE };
-        self.call(Method::AppendEntries, &request, within).await
+        let reply: AppendReply = self.call(Method::AppendEntries, &request, within).await?;
+        let impossible = || unreachable("it reports a conflict before the first entry");
+        reply.result(&request).ok_or_else(|| RPCError::Unreachable(impossible()))
     }
 
     async fn vote(
@@ -149,7 +152,7 @@ impl RaftNetworkV2<TypeConfig> for MemberConnection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let candidacy = Candidacy { is_pre_vote: false, request };
+        let candidacy = Candidacy::from(request);
         self.call(Method::Vote, &candidacy, option.hard_ttl()).await
     }
 
@@ -158,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for MemberConnection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let candidacy = Candidacy { is_pre_vote: true, request };
+        let candidacy = Candidacy { is_pre_vote: true, ..Candidacy::from(request) };
         self.call(Method::Vote, &candidacy, option.hard_ttl()).await
     }
 

@@ -74,7 +74,7 @@ impl QuorumService {
         };
         if is_between {
             tracing::info!("completing a membership change that an earlier leader began");
-            drop(self.start_change(ChangeMembers::AddVoterIds(BTreeSet::new())));
+            drop(self.start_change(keep_last_voters()));
         }
     }
 
@@ -110,6 +110,8 @@ impl QuorumService {
     }
 
     async fn change(&self, change: MemberChange) -> QuorumReply {
+        // A change that names no voter would keep both sets of voters, and delay `finish_change` until the next term.
+        let change = ChangeMembers::Batch(vec![change, keep_last_voters()]);
         match self.start_change(change).await {
             Ok(Ok(())) => QuorumReply::Done,
             Ok(Err(reason)) => QuorumReply::Refused(reason),
@@ -139,6 +141,11 @@ impl QuorumService {
         });
         changed
     }
+}
+
+/// The change that leaves only the later of two sets of voters.
+fn keep_last_voters() -> MemberChange {
+    ChangeMembers::AddVoterIds(BTreeSet::new())
 }
 
 fn host_port(member: &str) -> Option<String> {

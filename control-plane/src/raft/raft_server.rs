@@ -17,12 +17,13 @@ use ottla_model::AppliedIndex;
 use ottla_rpc::{PeerNode, RaftService, RpcError};
 use parking_lot::Mutex;
 
+use super::messages::append::AppendReply;
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::introduction::{Introduction, IntroductionRequest};
 use super::messages::quorum::QuorumRequest;
 use super::messages::snapshot::SnapshotChunk;
 use super::messages::{MessageBody, decode_request, encode_reply};
-use super::types::{TypeConfig, log_id};
+use super::types::{TypeConfig, log_id, raft_vote};
 use super::{LoanReceiver, QuorumService, Raft, SnapshotReceiver, StateMachine};
 use crate::raft_log::RaftLog;
 
@@ -175,15 +176,16 @@ impl RaftService for RaftServer {
         let (running, request) = self.accept::<AppendEntriesRequest<TypeConfig>>(&request)?;
         running.check_history(&request)?;
         match running.raft.append_entries(request).await {
-            Ok(reply) => Ok(encode_reply(&reply)),
+            Ok(result) => Ok(encode_reply(&AppendReply::from(result))),
             Err(error) => Err(RpcError::OutcomeUnknown(error.to_string())),
         }
     }
 
     async fn vote(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
-        let (running, Candidacy { is_pre_vote, request }) = self.accept(&request)?;
+        let (running, candidacy) = self.accept::<Candidacy>(&request)?;
+        let request = candidacy.request(running.log.vote().as_ref().map(raft_vote));
         running.check_log_of(&request)?;
-        let reply = match is_pre_vote {
+        let reply = match candidacy.is_pre_vote {
             true => running.raft.pre_vote(request).await,
             false => running.raft.vote(request).await,
         };

@@ -15,7 +15,7 @@ use openraft::type_config::alias::{
     CommittedLeaderIdOf, EntryOf, LeaderIdOf, LogIdOf, StoredMembershipOf, VoteOf,
 };
 use openraft::vote::RaftLeaderId;
-use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, OptionalSend, RaftTypeConfig};
 use ottla_format::command::{Command, CommandReply};
 use ottla_format::raft_entry::{AppliedPosition, Entry, EntryContent, LogId, Membership};
 use ottla_format::vote::VoteRecord;
@@ -35,7 +35,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<EncodedCommand, u64, BasicNode>;
+    type Membership = openraft::Membership<u64, BasicNode>;
+    type MembershipEdit = ChangeMembers<u64, BasicNode>;
+    type Payload = EntryPayload<EncodedCommand, Self::Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = SeededRuntime;
     type Responder<T>

@@ -3,11 +3,12 @@
 //! ```text
 //! request   vote, option log id (the entry before), option log id (committed),
 //!           varint count, count × (u32 length, entry)
-//! reply     u8 kind: 0 success · 1 partial, option log id · 2 conflict · 3 higher vote, vote
+//! reply     u8 kind: 0 success · 2 conflict · 3 higher vote, vote
 //! vote      varint term, varint node, u8 committed
 //! ```
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
+use openraft::type_config::alias::VoteOf;
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_varint};
 use ottla_format::raft_entry::Entry;
 
@@ -58,14 +59,48 @@ impl MessageBody for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl MessageBody for AppendEntriesResponse<TypeConfig> {
+/// A follower's answer. It names no entry: the request has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AppendReply {
+    /// The follower has all entries of the request.
+    Success,
+    /// It lacks the entry before them.
+    Conflict,
+    /// It follows a later leader.
+    HigherVote(VoteOf<TypeConfig>),
+}
+
+impl AppendReply {
+    /// What openraft makes of this answer to a request. `None` for a conflict at the start of the log, which
+    /// cannot be.
+    pub fn result(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Option<AppendResult<TypeConfig>> {
+        let before = request.prev_log_id;
+        Some(match self {
+            Self::Success => Ok(request.entries.last().map(|entry| entry.log_id).or(before)),
+            Self::Conflict => Err(AppendError::Conflict { log_id: before?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+impl From<AppendResult<TypeConfig>> for AppendReply {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            // Earlier releases could not read a hint. Without one, the leader finds the last common entry by bisection.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl MessageBody for AppendReply {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Success => out.push(0),
-            Self::PartialSuccess(upto) => {
-                out.push(1);
-                put_log_id(out, upto.as_ref());
-            }
             Self::Conflict => out.push(2),
             Self::HigherVote(vote) => {
                 out.push(3);
@@ -77,7 +112,6 @@ impl MessageBody for AppendEntriesResponse<TypeConfig> {
     fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
         match reader.u8("append result")? {
             0 => Ok(Self::Success),
-            1 => Ok(Self::PartialSuccess(read_log_id(reader)?)),
             2 => Ok(Self::Conflict),
             3 => Ok(Self::HigherVote(read_vote(reader)?)),
             kind => Err(DecodeError::Unknown { what: "append result", value: kind.into() }),

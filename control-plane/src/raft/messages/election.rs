@@ -8,6 +8,7 @@
 //! ```
 
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::type_config::alias::{LogIdOf, VoteOf};
 use ottla_format::codec::{ByteReader, Result, put_flag, put_varint};
 
 use super::{MessageBody, put_log_id, put_vote, read_log_id, read_vote};
@@ -18,23 +19,56 @@ use crate::raft::types::TypeConfig;
 pub struct Candidacy {
     /// Only the question whether the vote would be granted: neither side changes its term.
     pub is_pre_vote: bool,
-    /// The request.
-    pub request: VoteRequest<TypeConfig>,
+    /// The vote that the candidate asks for.
+    pub vote: VoteOf<TypeConfig>,
+    /// The candidate's last entry.
+    pub last: Option<LogIdOf<TypeConfig>>,
+    /// Whether the leader of the term before has handed its leadership to the candidate.
+    pub is_handed_over: bool,
+}
+
+impl Candidacy {
+    /// The request for a voter that has this vote. It need not wait for its leader's silence if that leader has handed
+    /// over. A late hand-over of an earlier leader has no such right.
+    pub fn request(&self, own: Option<VoteOf<TypeConfig>>) -> VoteRequest<TypeConfig> {
+        let term_before = self.vote.leader_id.term.checked_sub(1);
+        let has_handed_over = |own: &VoteOf<TypeConfig>| {
+            self.is_handed_over && Some(own.leader_id.term) == term_before
+        };
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last,
+            leadership_transfer_from: own.filter(has_handed_over),
+        }
+    }
+}
+
+impl From<VoteRequest<TypeConfig>> for Candidacy {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
+        Self {
+            is_pre_vote: false,
+            vote: request.vote,
+            last: request.last_log_id,
+            is_handed_over: request.leadership_transfer_from.is_some(),
+        }
+    }
 }
 
 impl MessageBody for Candidacy {
     fn encode(&self, out: &mut Vec<u8>) {
         put_flag(out, self.is_pre_vote);
-        put_vote(out, &self.request.vote);
-        put_log_id(out, self.request.last_log_id.as_ref());
-        put_flag(out, self.request.leadership_transfer);
+        put_vote(out, &self.vote);
+        put_log_id(out, self.last.as_ref());
+        put_flag(out, self.is_handed_over);
     }
 
     fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
-        let is_pre_vote = reader.flag("pre-vote")?;
-        let mut request = VoteRequest::new(read_vote(reader)?, read_log_id(reader)?);
-        request.leadership_transfer = reader.flag("leadership transfer")?;
-        Ok(Self { is_pre_vote, request })
+        Ok(Self {
+            is_pre_vote: reader.flag("pre-vote")?,
+            vote: read_vote(reader)?,
+            last: read_log_id(reader)?,
+            is_handed_over: reader.flag("leadership transfer")?,
+        })
     }
 }
 

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 use ottla_format::codec::DecodeError;
 use ottla_format::command::{Command, CommandBody};
 use ottla_format::raft_entry::{Entry, EntryContent, Membership};
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, TimestampMs};
 
+use super::append::AppendReply;
 use super::election::{Candidacy, TransferAccepted};
 use super::introduction::{Introduction, IntroductionRequest};
 use super::lease_loan::{LeaseGrant, LoanStamp, LoanStep};
@@ -72,12 +71,11 @@ fn every_message_is_read_whole_or_not_at_all() {
     let vote = vote_of(4, 900, false);
     check(append(8));
     check(AppendEntriesRequest { entries: Vec::new(), leader_commit: None, ..append(8) });
-    check(AppendEntriesResponse::Success);
-    check(AppendEntriesResponse::PartialSuccess(Some(raft_log_id(id(4)))));
-    check(AppendEntriesResponse::Conflict);
-    check(AppendEntriesResponse::HigherVote(vote));
-    let request = VoteRequest::new(vote, Some(raft_log_id(id(9))));
-    check(Candidacy { is_pre_vote: true, request });
+    check(AppendReply::Success);
+    check(AppendReply::Conflict);
+    check(AppendReply::HigherVote(vote));
+    let last = Some(raft_log_id(id(9)));
+    check(Candidacy { is_pre_vote: true, vote, last, is_handed_over: false });
     check(VoteResponse::<TypeConfig>::new(vote, None, true));
     check(TransferLeaderRequest::new(vote, 77, Some(raft_log_id(id(9)))));
     check(TransferAccepted(true));
@@ -132,4 +130,28 @@ fn entries_that_leave_a_gap_are_refused() {
         DecodeError::Invalid { what: "entry index", value: 9 },
         "the entry before has index 7"
     );
+}
+
+#[test]
+fn a_reply_is_about_the_entries_of_its_request() {
+    let before = raft_log_id(id(7));
+    let heartbeat = AppendEntriesRequest { entries: Vec::new(), ..append(8) };
+    assert_eq!(AppendReply::Success.result(&append(8)), Some(Ok(Some(raft_log_id(id(10))))));
+    assert_eq!(AppendReply::Success.result(&heartbeat), Some(Ok(Some(before))));
+    let conflict = AppendError::Conflict { log_id: before, hint: None };
+    assert_eq!(AppendReply::Conflict.result(&append(8)), Some(Err(conflict)));
+    let first = AppendEntriesRequest { prev_log_id: None, ..append(0) };
+    assert_eq!(AppendReply::Conflict.result(&first), None);
+}
+
+#[test]
+fn only_the_followers_of_the_leader_that_handed_over_vote_at_once() {
+    let vote = vote_of(4, 77, false);
+    let handed = Candidacy { is_pre_vote: false, vote, last: None, is_handed_over: true };
+    let authority = |candidacy: &Candidacy, term| {
+        candidacy.request(Some(vote_of(term, 900, true))).leadership_transfer_from
+    };
+    assert_eq!(authority(&handed, 3), Some(vote_of(3, 900, true)));
+    assert_eq!(authority(&handed, 4), None, "a later leader");
+    assert_eq!(authority(&Candidacy { is_handed_over: false, ..handed }, 3), None);
 }
