@@ -56,6 +56,7 @@ pub mod quota;
 pub mod raw;
 pub mod real_clients;
 pub mod records;
+pub mod script;
 pub mod share;
 pub mod topic;
 
@@ -66,6 +67,7 @@ pub mod idle_consumer;
 pub mod killed;
 pub mod load;
 pub mod paced;
+pub mod progress;
 pub mod torture;
 
 pub use route::Route;
