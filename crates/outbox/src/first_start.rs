@@ -23,6 +23,8 @@ use crate::sink::{RelaySink, until_archived};
 
 const BEGIN: &str = "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ";
 
+const NEW_NAME: &str = "drop the slot and start under a new --name";
+
 /// A relay that does not stream yet.
 pub(crate) struct FirstStart<'a, 'b> {
     pub ottla: &'a Ottla,
@@ -78,7 +80,7 @@ impl FirstStart<'_, '_> {
         let snapshot = parse_snapshot(&text_of::<String>(&snapshot, 0)?);
         let snapshot = snapshot.ok_or_else(|| OutboxError::malformed("snapshot"))?;
         let total = match self.options.existing_rows {
-            ExistingRows::Relay => self.count("true").await?,
+            ExistingRows::Relay | ExistingRows::Repeat => self.count("true").await?,
             ExistingRows::Skip => 0,
         };
         let progress =
@@ -99,13 +101,14 @@ impl FirstStart<'_, '_> {
         if is_skipped {
             tracing::warn!("skipping the rows of {} that are older than the slot", table.name);
         } else if progress.total > 0 && done < CommitMark::EXISTING.rows {
+            let mut resumed = progress.clone();
             let visible = match done {
                 0 => VisibleRows::Old,
-                _ => Box::pin(self.resume(progress, done)).await?,
+                _ => Box::pin(self.resume(&mut resumed, done)).await?,
             };
             let left = progress.total.saturating_sub(done);
             tracing::info!("copying {left} rows that are older than the slot");
-            updated = Box::pin(self.copy(progress, done, &visible)).await?;
+            updated = Box::pin(self.copy(&resumed, done, &visible)).await?;
         }
         self.replication.query("COMMIT").await?;
         if self.options.deletes && !is_skipped && progress.total > 0 {
@@ -123,22 +126,28 @@ impl FirstStart<'_, '_> {
         Ok(())
     }
 
-    /// Finds the changes since an interruption. Fails if they hide which rows are relayed.
+    /// Finds the changes since an interruption. If they hide which rows are relayed, it fails or resets the cursors.
     async fn resume(
         &mut self,
-        progress: &ExistingProgress,
+        progress: &mut ExistingProgress,
         done: u64,
     ) -> OutboxResult<VisibleRows> {
         let mut visible = VisibleRows::Unchanged;
         if self.count(&condition_of(&progress.snapshot)).await? != progress.total {
             let inserted = inserted_keys(self.queries, self.setup, self.options).await?;
-            visible = VisibleRows::Changed(inserted.ok_or_else(|| self.changed(done, progress))?);
+            visible = VisibleRows::Changed(
+                inserted.ok_or_else(|| self.changed(done, progress, NEW_NAME))?,
+            );
         }
         let scan = ExistingScan::new(self.options, self.setup, &visible, progress);
-        match scan.proves_cursors(self.replication, done).await? {
-            true => Ok(visible),
-            false => Err(self.changed(done, progress)),
+        if !scan.proves_cursors(self.replication, done).await? {
+            if self.options.existing_rows != ExistingRows::Repeat {
+                return Err(self.changed(done, progress, "pass --existing-rows repeat"));
+            }
+            tracing::warn!("repeating up to {done} rows that are older than the slot");
+            progress.cursors = Default::default();
         }
+        Ok(visible)
     }
 
     async fn count(&mut self, filter: &str) -> OutboxResult<u64> {
@@ -192,11 +201,11 @@ impl FirstStart<'_, '_> {
         Ok(updated)
     }
 
-    fn changed(&self, done: u64, progress: &ExistingProgress) -> OutboxError {
+    fn changed(&self, done: u64, progress: &ExistingProgress, remedy: &str) -> OutboxError {
         OutboxError::fault(format!(
             "the first start was interrupted after {done} of the {} rows that are older than the slot, \
-             and the changes of {} since hide which of them are relayed; drop the slot and start under \
-             a new --name to relay all of them again, or pass --existing-rows skip to omit the rest",
+             and the changes of {} since hide which of them are relayed; {remedy} \
+             to relay all of them again, or pass --existing-rows skip to omit the rest",
             progress.total, self.setup.table.name
         ))
     }

@@ -33,6 +33,7 @@ pub(crate) fn origin_on(server: TableOrigin, setup: &DatabaseSetup) -> TableOrig
             .publication
             .as_ref()
             .map_or(0, |found| extend_digest(0, found.versions.as_bytes())),
+        rewritten: setup.publication.as_ref().map_or(0, |found| found.rewritten),
         ..server
     }
 }
@@ -79,20 +80,34 @@ fn check_publication(
     present: &TableOrigin,
     options: &RelayOptions,
 ) -> OutboxResult<()> {
-    let revision = format!("{:016x}", present.publication);
-    if stored.publication == present.publication
-        || options.accepted_publication.as_ref() == Some(&revision)
-    {
+    let revision = extend_digest(present.publication, &present.rewritten.to_be_bytes());
+    let revision = format!("{revision:016x}");
+    let name = &options.name;
+    let (change, harmless) = if stored.publication != present.publication {
+        let publication = options.publication();
+        let change =
+            format!("publication {publication} was changed, or is not that of source {name}");
+        (change, "it has published every insert of the table at all times")
+    } else if is_later_rewrite(present.rewritten, stored.rewritten) {
+        let change =
+            format!("table {} or a partition of it was rewritten, as by SET LOGGED", options.table);
+        (change, "no row was inserted while it was unlogged")
+    } else {
+        return Ok(());
+    };
+    if options.accepted_publication.as_ref() == Some(&revision) {
         return Ok(());
     }
     Err(OutboxError::fault(format!(
-        "publication {} was changed, or is not that of source {}, so rows may be missing from slot {}; \
-         if it has published every insert of the table at all times, pass \
+        "{change}, so rows may be missing from slot {}; if {harmless}, pass \
          --accept-publication={revision} to continue; otherwise {START_AGAIN}",
-        options.publication(),
-        options.name,
         options.slot()
     )))
+}
+
+/// Transaction ids wrap. An earlier one appears when the partition with the known one is dropped.
+fn is_later_rewrite(present: u32, known: u32) -> bool {
+    present != 0 && (known == 0 || present.wrapping_sub(known).cast_signed() > 0)
 }
 
 /// Fails unless the slot has all WAL behind the position, or can be created. The position must be read after the set-up.
@@ -104,7 +119,7 @@ pub(crate) fn check_slot(
     let name = &options.name;
     let slot_name = options.slot();
     let needed = stored.filter(|stored| !stored.is_before_slot()).map(RelayPosition::needed_lsn);
-    let copies = options.existing_rows == ExistingRows::Relay
+    let copies = options.existing_rows != ExistingRows::Skip
         && stored.is_none_or(|stored| stored.mark.lsn == Lsn(0));
     let read_faults = setup.table.read_faults(&setup.server.user, "the first start");
     let fault = match (needed, &setup.slot) {

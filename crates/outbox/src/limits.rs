@@ -67,7 +67,7 @@ pub const DEAD_LETTER_PART_BYTES: usize = 256 << 10;
 pub const KNOWN_TOPICS_MAX: usize = 1_024;
 
 /// The open transactions that a position has room for, while the rows from before the slot are relayed.
-pub const STORED_XIDS_MAX: usize = 30;
+pub const STORED_XIDS_MAX: usize = 27;
 
 /// The rows that may be inserted, and as many updated, while a first start is interrupted. Each costs up to 100 bytes.
 pub const LATER_ROWS_MAX: usize = 10_000_000;

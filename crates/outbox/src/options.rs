@@ -81,6 +81,8 @@ impl FromStr for HeaderColumn {
 pub enum ExistingRows {
     /// They are relayed before all others.
     Relay,
+    /// The same, and all of them again if an interrupted first start cannot tell which ones are relayed.
+    Repeat,
     /// They are neither relayed nor deleted.
     Skip,
 }

@@ -18,6 +18,9 @@ const LAST_PART: u16 = u16::MAX;
 /// The offset of the part number.
 const PART_AT: usize = 16;
 
+/// The bytes of the step that may follow a position.
+const STEP_BYTES: usize = 6;
+
 /// A place in the WAL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 pub(crate) struct Lsn(pub u64);
@@ -68,6 +71,8 @@ pub(crate) struct TableOrigin {
     pub table: u32,
     /// A hash of the versions of the catalog rows that publish the table.
     pub publication: u64,
+    /// The last transaction that has rewritten the table or a partition as `SET LOGGED` does; 0 for none.
+    pub rewritten: u32,
 }
 
 /// A committed transaction. A restored database may commit another at the same LSN and with the same id, but later.
@@ -147,7 +152,7 @@ impl RelayPosition {
     }
 
     pub fn encode(&self) -> SourcePosition {
-        let mut bytes = Vec::with_capacity(67);
+        let mut bytes = Vec::with_capacity(71);
         bytes.put_u64(self.mark.lsn.0);
         bytes.put_u64(self.mark.rows);
         bytes.put_u16(LAST_PART);
@@ -157,6 +162,7 @@ impl RelayPosition {
         bytes.put_u32(self.origin.database);
         bytes.put_u32(self.origin.table);
         bytes.put_u64(self.origin.publication);
+        bytes.put_u32(self.origin.rewritten);
         bytes.put_u64(self.last_commit.lsn.0);
         bytes.put_u64(self.last_commit.time_us);
         bytes.put_u32(self.last_commit.xid);
@@ -176,7 +182,7 @@ impl RelayPosition {
 
     /// `None`: no relay of this release has written it.
     pub fn decode(position: &SourcePosition) -> Option<Self> {
-        Self::read(position.as_bytes()).ok().flatten()
+        Self::read(split_step(position).0).ok().flatten()
     }
 
     fn read(mut bytes: &[u8]) -> Result<Option<Self>, TryGetError> {
@@ -190,6 +196,7 @@ impl RelayPosition {
             database: bytes.try_get_u32()?,
             table: bytes.try_get_u32()?,
             publication: bytes.try_get_u64()?,
+            rewritten: bytes.try_get_u32()?,
         };
         let last_commit = CommitIdentity::read(&mut bytes)?;
         let mut position = Self { mark, origin, last_commit, existing: None };
@@ -214,6 +221,23 @@ fn read_cursor(bytes: &mut &[u8]) -> Result<RankCursor, TryGetError> {
     Ok(RankCursor { rank, ties: bytes.try_get_u64()?, digest: bytes.try_get_u64()? })
 }
 
+/// A position without its step, and that step; 0 for none. Without one, its length is 3 modulo 4.
+fn split_step(position: &SourcePosition) -> (&[u8], u64) {
+    let bytes = position.as_bytes();
+    match bytes.len().checked_sub(STEP_BYTES).filter(|length| length % 4 == 3) {
+        Some(length) => (&bytes[..length], (&bytes[length..]).get_uint(STEP_BYTES)),
+        None => (bytes, 0),
+    }
+}
+
+/// The next position that has the same meaning. It lets an append store a part of a dead letter, and complete no row.
+pub(crate) fn step_behind(stored: &SourcePosition) -> SourcePosition {
+    let (plain, step) = split_step(stored);
+    let mut bytes = plain.to_vec();
+    bytes.put_uint(step + 1, STEP_BYTES);
+    SourcePosition::from_bytes(&bytes).expect("STORED_XIDS_MAX leaves room for a step")
+}
+
 /// Whether a position is that of a row, or of the last part of its dead letter.
 pub(crate) fn ends_row(position: &SourcePosition) -> bool {
     position.as_bytes()[PART_AT..].starts_with(&LAST_PART.to_be_bytes())
@@ -233,7 +257,14 @@ mod tests {
     fn streaming() -> RelayPosition {
         RelayPosition {
             mark: CommitMark { lsn: Lsn(0x1_0000_00A0), rows: 2 },
-            origin: TableOrigin { system: 3, timeline: 4, database: 5, table: 6, publication: 7 },
+            origin: TableOrigin {
+                system: 3,
+                timeline: 4,
+                database: 5,
+                table: 6,
+                publication: 7,
+                rewritten: 2,
+            },
             last_commit: CommitIdentity { lsn: Lsn(8), time_us: 9, xid: 1 },
             existing: None,
         }
@@ -249,7 +280,7 @@ mod tests {
 
     #[test]
     fn version_1_keeps_its_bytes() {
-        let origin = "ffff0100000000000000030000000400000005000000060000000000000007\
+        let origin = "ffff010000000000000003000000040000000500000006000000000000000700000002\
                       0000000000000008000000000000000900000001";
         let existing = "000000000000000a000000000000000b\
                         ffffffffffffffff0000000000000002000000000000000c\
@@ -278,7 +309,7 @@ mod tests {
     fn too_many_open_transactions_lower_the_bound() {
         let stored = RelayPosition::decode(&copying((100..300).collect()).encode()).unwrap();
         let snapshot = stored.existing.unwrap().snapshot;
-        assert_eq!(snapshot, SlotSnapshot { bound: 130, open: (100..130).collect() });
+        assert_eq!(snapshot, SlotSnapshot { bound: 127, open: (100..127).collect() });
     }
 
     #[test]
@@ -289,6 +320,19 @@ mod tests {
         let parts = [0, 1, 4_096].map(|part| position_of_part(&whole, part));
         let all = [&[previous.encode()][..], &parts, &[whole]].concat();
         assert!(all.is_sorted_by(|earlier, later| earlier < later));
+    }
+
+    #[test]
+    fn a_step_raises_a_position_and_keeps_its_meaning() {
+        for mut position in [streaming(), copying(vec![]), copying((100..127).collect())] {
+            let plain = position.encode();
+            let first = step_behind(&plain);
+            let second = step_behind(&first);
+            assert_eq!(RelayPosition::decode(&second).as_ref(), Some(&position));
+            position.mark.rows += 1;
+            let all = [plain, first, second, position.encode()];
+            assert!(all.is_sorted_by(|earlier, later| earlier < later));
+        }
     }
 
     #[test]

@@ -14,6 +14,9 @@ const VERSION_MIN: u32 = 140_000;
 
 /// It reads the table `given`, and only catalogs that every role may read. `to_jsonb` reaches columns that older versions lack,
 /// and `pg_depend` the schemas of a publication.
+///
+/// `SET LOGGED` gives a table a new TOAST table, which `TRUNCATE`, `CLUSTER` and `VACUUM FULL` keep. Without one, only the
+/// file shows a rewrite. A table that a publication names itself cannot be unlogged.
 const FACTS: &str = "
 SELECT json_build_object(
   'server', json_build_object(
@@ -61,6 +64,16 @@ SELECT json_build_object(
             JOIN lineage ON home.classid = 'pg_class'::regclass AND home.objid = member
             WHERE listing.refclassid = 'pg_publication'::regclass AND listing.refobjid = p.oid
               AND listed.refclassid = 'pg_namespace'::regclass) versions (version))),
+      'rewritten', coalesce((SELECT made::text::bigint FROM (
+          SELECT coalesce(toast.xmin, CASE WHEN part.relfilenode <> part.oid THEN part.xmin END), parent.xmin
+          FROM pg_class part LEFT JOIN pg_inherits parent ON parent.inhrelid = part.oid
+          LEFT JOIN pg_depend toast ON toast.classid = 'pg_class'::regclass AND toast.objid = part.reltoastrelid
+          WHERE part.relkind = 'r'
+            AND part.oid IN (SELECT given.relation UNION SELECT relid::oid FROM pg_partition_tree(given.relation))
+            AND NOT EXISTS (SELECT FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = part.oid)
+        ) parts (made, attached)
+        WHERE age(made) >= 0 AND (attached IS NULL OR age(attached) NOT BETWEEN 0 AND age(made))
+        ORDER BY age(made) LIMIT 1), 0),
       'entry', (SELECT to_jsonb(t) FROM pg_publication_tables t
         JOIN pg_namespace n ON n.nspname = t.schemaname
         JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
@@ -147,6 +160,8 @@ pub(crate) struct PublicationFacts {
     has_inserts: bool,
     /// The `xmin` of each catalog row that decides whether the table is published. A change that is undone leaves another.
     pub versions: String,
+    /// The last transaction that may have ended an unlogged time of the table or a partition; 0 for none.
+    pub rewritten: u32,
     entry: Option<PublicationEntry>,
 }
 

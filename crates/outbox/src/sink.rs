@@ -13,7 +13,7 @@ use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::history::read_position;
 use crate::limits::{QUOTA_DIVISOR, RETRY_PAUSE_MAX, UNTHROTTLED_APPEND_MAX, WAIT_NOTICE_INTERVAL};
 use crate::options::RelayOptions;
-use crate::position::{CommitMark, RelayPosition};
+use crate::position::{CommitMark, RelayPosition, ends_row, step_behind};
 use crate::refusals::{RefusalReasons, UnsentRows};
 
 /// An open source.
@@ -96,10 +96,28 @@ impl<'a> RelaySink<'a> {
                     self.records_max = count.min(self.records_max).div_ceil(QUOTA_DIVISOR);
                     tracing::warn!(rows = self.records_max, "a quota asks for smaller appends");
                 }
+                None if error.exceeds_quota() && count > 1 => {
+                    Box::pin(self.append_parts(attempt)).await?;
+                    unsent.remove_first(count);
+                }
                 None => return Err(error.into()),
             }
         }
         unsent.finish()
+    }
+
+    /// Stores the parts of one dead letter in an append each. After an interruption, all of them are stored again.
+    async fn append_parts(&mut self, parts: &[SourceRecord]) -> OutboxResult<()> {
+        tracing::warn!(parts = parts.len(), "a quota asks for one part of a dead letter at a time");
+        for part in parts {
+            let mut part = part.clone();
+            if !ends_row(&part.position) {
+                part.position =
+                    step_behind(self.stored.as_ref().expect("a position precedes all rows"));
+            }
+            self.try_append(&[part]).await?;
+        }
+        Ok(())
     }
 
     /// All known refusals of the last append, whose error names the record `index` of `topic`.

@@ -176,6 +176,40 @@ async fn each_change_of_the_publication_stops_the_relay_until_it_is_accepted() -
 }
 
 #[tokio::test]
+async fn a_partition_that_was_unlogged_stops_the_relay_and_its_usual_upkeep_does_not() -> Result<()>
+{
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("unlogged", &[]).await?;
+    let partitioned = "ALTER TABLE outbox RENAME TO model;
+        CREATE TABLE outbox (LIKE model INCLUDING DEFAULTS) PARTITION BY LIST (aggregateid);
+        CREATE TABLE first PARTITION OF outbox FOR VALUES IN ('hidden')";
+    rig.database.sql(partitioned).await?;
+    let mut relay = rig.relay(&[]);
+    relay.start().await?;
+    relay.stop().await?;
+    rig.database.sql("CREATE TABLE rest PARTITION OF outbox DEFAULT; TRUNCATE outbox").await?;
+    rig.database.sql("VACUUM FULL outbox").await?;
+    relay.start().await?;
+    relay.stop().await?;
+
+    rig.database.sql("ALTER TABLE first SET UNLOGGED").await?;
+    rig.insert(&["hidden"]).await?;
+    rig.database.sql("ALTER TABLE first SET LOGGED").await?;
+    relay.start_refused("as by SET LOGGED").await?;
+    let output = relay.output();
+    let remedy = output.split(' ').find(|word| word.starts_with("--accept-publication="));
+    let mut accepting = rig.relay(&[remedy.unwrap()]);
+    accepting.start().await?;
+    rig.insert(&["a"]).await?;
+    rig.expect(&["a"]).await?;
+    accepting.stop().await?;
+    rig.database.sql("DROP TABLE first").await?;
+    relay.start().await?;
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_restore_of_ottla_to_before_the_slot_stops_the_relay() -> Result<()> {
     ottla_tests::isolate!(Light, "postgres");
     let mut rig = OutboxRig::start("restore", &[]).await?;

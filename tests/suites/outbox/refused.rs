@@ -1,6 +1,7 @@
 //! Rows that cannot be produced.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use ottla_tests::wait::{SOON, Wait};
 
 use super::{OutboxRig, header, insert_order, key};
 
@@ -69,6 +70,50 @@ async fn an_interrupted_first_start_continues_unless_relayed_rows_have_lost_thei
     relay.flags.push("--existing-rows=skip".to_owned());
     relay.start().await?;
     rig.expect(&["a", "new"]).await?;
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_first_start_that_has_lost_its_place_repeats_its_rows_on_request() -> Result<()> {
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("repeat", &[]).await?;
+    let rows = [insert_order("a"), insert_into("NULL", "b", "'1'"), insert_order("c")];
+    rig.database.sql(&rows.concat()).await?;
+    let mut relay = rig.relay(&["--delete"]);
+    relay.start_refused("is NULL").await?;
+    rig.database.sql("UPDATE outbox SET aggregatetype = 'order'").await?;
+    rig.insert(&["new"]).await?;
+    relay.start_refused("--existing-rows repeat").await?;
+    relay.flags.push("--existing-rows=repeat".to_owned());
+    relay.start().await?;
+    rig.expect(&["a", "a", "b", "c", "new"]).await?;
+    rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
+    rig.done();
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn a_dead_letter_that_a_quota_delays_beyond_one_transaction_arrives_in_several() -> Result<()>
+{
+    ottla_tests::isolate!(Light, "postgres");
+    let rig = OutboxRig::start("letter-quota", &[]).await?;
+    rig.create_topic("dead", &[]).await?;
+    rig.server.ask("quota set --name user=ANONYMOUS producer_byte_rate=20KiB").await?;
+    let mut relay = rig.relay(&["--dead-letter-topic=dead", "--timeout=5m"]);
+    relay.start().await?;
+    rig.database.sql(&insert_into("'no topic'", "large", "repeat('x', 2500000)")).await?;
+    rig.insert(&["a"]).await?;
+    let patience = Wait::new("parts in several appends", 5 * SOON);
+    while let Err(error) = relay.until_logged("one part of a dead letter at a time").await {
+        patience.pause().await.context(error)?;
+    }
+    rig.server.ask("quota set --name user=ANONYMOUS producer_byte_rate=1GiB").await?;
+    rig.expect(&["a"]).await?;
+    let parts = rig.read("dead", 10).await?;
+    let numbers: Vec<_> = parts.iter().filter_map(|part| header(part, "ottla.part")).collect();
+    assert_eq!(numbers, (1..=10).map(|part| format!("{part}/10")).collect::<Vec<_>>());
     rig.done();
     Ok(())
 }

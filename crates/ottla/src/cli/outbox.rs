@@ -108,7 +108,7 @@ struct RelayFlags {
     /// Publication [default: ottla_NAME]
     #[arg(long)]
     publication: Option<String>,
-    /// Continue after a change of the publication that has hidden no row. The error names the revision.
+    /// Continue after a change of the publication, or a rewrite of a partition, that has hidden no row. The error names the revision.
     #[arg(long, value_name = "REVISION")]
     accept_publication: Option<String>,
     /// Let a new source continue a slot that exists, from the slot's position.
@@ -156,6 +156,8 @@ struct RecordColumnFlags {
 enum ExistingRowsFlag {
     /// Relay them before all others.
     Relay,
+    /// The same, and all of them again if an interrupted first start cannot tell which ones are relayed.
+    Repeat,
     /// Neither relay nor delete them.
     Skip,
 }
@@ -181,6 +183,7 @@ impl RelayFlags {
             },
             existing_rows: match self.existing_rows {
                 ExistingRowsFlag::Relay => ExistingRows::Relay,
+                ExistingRowsFlag::Repeat => ExistingRows::Repeat,
                 ExistingRowsFlag::Skip => ExistingRows::Skip,
             },
             adopts_slot: self.adopt_slot,
