@@ -173,3 +173,21 @@ async fn share_consumers_divide_one_batch_of_tasks_and_count_as_workers_of_an_id
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn the_first_fetch_of_an_http_worker_leaves_the_other_tasks_to_other_workers() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-pace")?;
+    let (_server, pipeline) = start(&scratch).await?;
+    pipeline.order(0..5).await?;
+    pipeline.apply(&chain()).await?;
+    pipeline.tasks("a", 5).await?;
+    let body = json!({"topics": ["pipeline.p.a.tasks"], "max_records": 100, "timeout": 30_000});
+    for _worker in 0..2 {
+        let fetched =
+            pipeline.rest.post("/queues/pipeline.p.a.queue/fetch", &body).await?.json(200)?;
+        ensure!(fetched["records"].as_array().map(Vec::len) == Some(1), "{fetched}");
+    }
+    scratch.done();
+    Ok(())
+}

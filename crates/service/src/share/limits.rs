@@ -82,3 +82,9 @@ pub const TASK_FETCH_TIME: Duration = Duration::from_secs(5);
 
 /// Such a fetch is at most this many times as large as an earlier one, because a few tasks say little about the next.
 pub const TASK_FETCH_GROWTH: u64 = 8;
+
+/// The users and hosts of workers without a connection whose pace is known. A forgotten one begins with one task again.
+pub const WORKER_PACES_MAX: usize = 1_024;
+
+/// The last deliveries of each whose verdicts are timed: one for each worker of a large host, in about 6 KiB.
+pub const TIMED_DELIVERIES_MAX: usize = 64;

@@ -31,6 +31,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::interval;
 
+use self::pace::WorkerPaces;
 use self::queue::OperationQueue;
 use self::session_shares::SessionShares;
 use crate::context::Context;
@@ -51,6 +52,7 @@ pub(crate) struct ShareDelivery {
     partitions: Mutex<BTreeMap<(PartitionId, GroupId), Weak<LocalPartition>>>,
     /// The bytes of batches that may stay between fetches.
     kept_bytes: Arc<Semaphore>,
+    pub worker_paces: Mutex<WorkerPaces>,
 }
 
 impl ShareDelivery {
@@ -64,6 +66,7 @@ impl ShareDelivery {
             sessions: Mutex::default(),
             partitions: Mutex::default(),
             kept_bytes,
+            worker_paces: Mutex::default(),
         }
     }
 

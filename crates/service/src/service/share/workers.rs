@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::ShareNumber;
-use ottla_format::command::{Acknowledgement, RecordExchange, ShareOperation, ShareRefusal};
+use ottla_format::command::{
+    AcknowledgeType, Acknowledgement, RecordExchange, ShareOperation, ShareRefusal,
+};
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
-use ottla_model::{ClientName, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{ClientKey, ClientName, PartitionId, PartitionIndex, TopicId};
+use tokio::time::Instant;
 
 use super::check_member_id;
 use super::exchange::{PendingExchange, ShareReply, count_verdicts};
@@ -20,7 +23,7 @@ use crate::service::{
     AclOperation, Caller, ClientChannel, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
     random_uuid,
 };
-use crate::share::{FINAL_EPOCH, ShareSession};
+use crate::share::{FINAL_EPOCH, ShareDelivery, ShareSession};
 
 /// The result of [`Service::acquire_records`].
 pub struct WorkerDelivery {
@@ -37,6 +40,9 @@ pub struct WorkerDelivery {
 /// The locks of one acquisition. Dropping it releases the records, unless they are [kept](Self::keep).
 pub struct WorkerLocks {
     session: Arc<ShareSession>,
+    share: Arc<ShareDelivery>,
+    /// `None` without records.
+    holder: Option<ClientKey>,
     _channel: ClientChannel,
 }
 
@@ -44,20 +50,27 @@ impl WorkerLocks {
     /// Leaves the records locked until they are acknowledged, their locks expire, or this broker's session ends.
     pub fn keep(self) {
         self.session.keep_locks();
+        if let Some(holder) = self.holder {
+            let (group, member) = self.session.member.clone();
+            self.share.worker_paces.lock().note_delivery((group, holder), member, Instant::now());
+        }
     }
 }
 
 impl Service {
-    /// Acquires records of any partition of these topics. A missing group is created.
+    /// Acquires records of any partition of these topics. A missing group is created. A pipeline's tasks are paced.
     pub async fn acquire_records(
         &self,
         caller: &Caller,
         name: ClientName,
         topics: &[String],
-        options: ShareFetchOptions,
+        mut options: ShareFetchOptions,
     ) -> Result<WorkerDelivery, ServiceError> {
         let acls = self.acls_version();
         let group = self.share_group(caller, AclOperation::Read, name.clone()).await?;
+        let site = (group.clone(), caller.key());
+        let paced = self.share.worker_paces.lock().begin_fetch(&site, Instant::now());
+        options.records_max = options.records_max.min(paced);
         let resolver = self.resolver(caller);
         let lacks = |topic: &String| resolver.lacks(AclOperation::Read, TopicKey::Name(topic));
         resolver.catch_up(topics.iter().any(lacks)).await;
@@ -114,7 +127,10 @@ impl Service {
             _memory: self.context.budgets.fetch_plans.charge(caller.key(), 0),
         };
         let reply = Box::pin(exchange.complete()).await;
-        let locks = WorkerLocks { session, _channel: channel };
+        let has_records = reply.partitions.values().any(|partition| !partition.acquired.is_empty());
+        let holder = has_records.then_some(site.1);
+        let share = Arc::clone(&self.share);
+        let locks = WorkerLocks { session, share, holder, _channel: channel };
         Ok(WorkerDelivery { member, topics: names, reply, locks })
     }
 
@@ -144,6 +160,11 @@ impl Service {
             return Err(refusal.into());
         }
         count_verdicts(self, &verdicts);
+        let finished = verdicts.iter().filter(|(_, kind)| *kind != AcknowledgeType::Renew);
+        let records = finished.map(|(offsets, _)| offsets.end.0.abs_diff(offsets.start.0));
+        let records = records.fold(0, u64::saturating_add);
+        let site = (group, caller.key());
+        self.share.worker_paces.lock().note_finished(&site, member, records, Instant::now());
         Ok(())
     }
 }
