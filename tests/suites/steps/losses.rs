@@ -159,6 +159,40 @@ async fn trimmed_records_are_an_error_after_a_true_beginning_of_the_step() -> Re
 }
 
 #[tokio::test]
+async fn the_doctor_reports_an_input_until_its_steps_with_deleted_records_expire() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("steps-doctor")?;
+    // An observation takes ten seconds with the default.
+    let mut server = Server::new(&scratch, "ottla")?.env("OTTLA__MONITORING__INTERVAL", "500ms");
+    server.start().await?;
+    let until_reported = async |is_expected: bool| {
+        let wait = Wait::new("the finding", SOON);
+        loop {
+            let (_, report, errors) = server.run_beside("doctor -o json").await?;
+            if report.contains("items")
+                && report.contains("from offset 0, and that begins at 1") == is_expected
+            {
+                return anyhow::Ok(());
+            }
+            wait.pause().await.map_err(|late| late.context(report + &errors))?;
+        }
+    };
+    let ottla = ottla::connect(&server.bootstrap()).await?;
+    ottla.create_topic(TOPIC, 1, &[]).await?;
+    let input = StepFactory::new(&ottla).input(NAME, config()).await?;
+    send(&ottla, numbered(0..2)).await?;
+    next_step(&input).await?;
+    server
+        .ask_as_client(&format!("topic trim {TOPIC} --partition 0 --yes --before-offset 1"))
+        .await?;
+    until_reported(true).await?;
+    input.expire(1).await?;
+    until_reported(false).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_restore_keeps_a_durable_step_and_an_input_is_opened_again() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("steps-restore")?;

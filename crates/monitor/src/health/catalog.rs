@@ -78,6 +78,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("pipeline_failing", Warning, "ottla pipeline list"),
     ("pipeline_loses_records", Warning, "ottla pipeline list"),
     ("stage_without_workers", Warning, "ottla pipeline list"),
+    ("step_input_loses_records", Warning, "ottla source list"),
     ("zone_without_broker", Warning, "ottla client list"),
     ("wrong_address", Warning, "ottla node list"),
     ("transaction_stuck", Warning, "ottla txn list --open"),

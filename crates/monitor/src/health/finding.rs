@@ -71,9 +71,10 @@ impl Finding {
         if named.is_none_or(may_describe) {
             return;
         }
-        let message = match is_stuck {
-            true => "a transaction has been open for long; its id needs DESCRIBE",
-            false => "a table of transactions is nearly full; its main user needs DESCRIBE",
+        let message = match self.id.as_str() {
+            "transaction_stuck" => "a transaction has been open for long; its id needs DESCRIBE",
+            "step_input_loses_records" => "a step input has lost records; its name needs DESCRIBE",
+            _ => "a table of transactions is nearly full; its main user needs DESCRIBE",
         };
         *self = Self::new(&self.id, self.node, message.to_owned(), &self.remedy);
     }

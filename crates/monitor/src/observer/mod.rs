@@ -14,7 +14,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `skew`, `groups`, `links`, `iceberg`, `pipelines`, `namespaces`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `links`, `iceberg`, `pipelines`, `steps`, `namespaces`, `purge`, `totals` | the figures |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
@@ -27,6 +27,7 @@ mod pipelines;
 mod purge;
 mod series;
 mod skew;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -119,6 +120,8 @@ struct ObservedCopies {
     links: ObservedLinks,
     tables: ObservedTables,
     pipelines: ObservedPipelines,
+    /// The findings about step inputs.
+    steps: Vec<Finding>,
 }
 
 /// See the module.
@@ -220,6 +223,7 @@ impl Observer {
         let jobs = control.ask(queries::jobs()).await?;
         seen.copies.pipelines = ObservedPipelines::survey(control, &jobs).await?;
         seen.copies.pipelines.follow(&previous.copies.pipelines, seen.time_ms);
+        seen.copies.steps = steps::survey(control, &seen.topics, seen.time_ms).await?;
         seen.copies.links = ObservedLinks::survey(control, &view, &jobs).await?;
         seen.copies.links.follow(&previous.copies.links, seen.time_ms);
         seen.topics.hot_partitions = skew::hot_partitions(&seen, previous);

@@ -37,6 +37,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         pipelines::losing_records(seen),
         pipelines::stages_without_workers(seen, options),
         pipelines::with_failed_instances(seen),
+        seen.copies.steps.clone(),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         namespaces::at_hard_limits(seen),
