@@ -168,6 +168,7 @@ async fn a_hold_is_listed_and_named_by_a_purge_until_its_id_is_deleted() -> Resu
     client.change(ID, &position(OwnedVersion::NONE, "0").holding(holds)).await?;
     let owners = client.list("source", "position").await?;
     ensure!(owners.len() == 1 && owners[0].held_topics == [TOPIC], "{owners:?}");
+    instance.producer().await?.send(TOPIC, [Record::new("held")]).await?;
     let line = format!("transactional id {ID} holds topic {TOPIC}");
     let (status, printed, errors) = server.run_beside("topic purge orders").await?;
     ensure!(

@@ -82,3 +82,57 @@ async fn a_source_can_grow_lose_records_and_be_created_again() -> Result<()> {
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn a_source_that_a_link_copies_again_starts_no_second_instances() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-mirror")?;
+    let (east, at_east) = start(&scratch).await?;
+    at_east.order(0..2).await?;
+    let mut west = Ottla::new(&scratch, "west")?.with_http()?;
+    west.start().await?;
+    west.ask(&format!("link create east --source {}", east.bootstrap())).await?;
+    west.ask("link status east --wait").await?;
+    let pipeline = TestedPipeline::at(&west);
+    pipeline.apply(&chain()).await?;
+    let first = pipeline.tasks("a", 2).await?.remove(0);
+
+    topic::delete(&west.bootstrap(), "orders").await?;
+    pipeline.until("/error", "a link has replaced the source orders").await?;
+    pipeline.succeed(&first, 1).await?;
+    pipeline.tasks("b", 1).await?;
+    pipeline.tasks("a", 2).await?;
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_purge_names_a_pipeline_and_waits_only_for_its_unread_records() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-purge")?;
+    let mut server = Ottla::new(&scratch, "server")?
+        .with_http()?
+        .env("OTTLA__SWEEP__INTERVAL", "100ms")
+        .env("OTTLA__SWEEP__CONDEMNED_DELAY", "100ms");
+    server.start().await?;
+    topic::create(&server.bootstrap(), "orders", 1).await?;
+    let pipeline = TestedPipeline::at(&server);
+    let mut latest = chain();
+    latest["start"] = json!("latest");
+    pipeline.order(0..1).await?;
+    pipeline.apply(&latest).await?;
+    pipeline.order(1..2).await?;
+    pipeline.tasks("a", 1).await?;
+    let printed = server.succeed("topic purge orders").await?;
+    ensure!(printed.contains("Pipeline \"p\" keeps copies"), "{printed}");
+
+    pipeline.operate("pause", json!({})).await?.json(200)?;
+    pipeline.order(2..3).await?;
+    server.ask("topic trim orders --to 2 --yes").await?;
+    let (status, _, errors) = server.run_beside("topic purge orders").await?;
+    ensure!(status.code() == Some(3) && errors.contains("pipeline p holds"), "{errors}");
+    ensure!(errors.contains("ottla pipeline describe p"), "{errors}");
+    scratch.done();
+    Ok(())
+}

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_control_api::MirrorConfigs;
 use ottla_model::{AclOperation, ResourceType, TopicId};
 use ottla_service::{ClientTopic, ServiceErrorKind};
 
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{HISTORY_TARGET, STATE_TARGET, TargetTopics};
 use crate::log::{PipelineAccess, check_no_loop, check_output};
-use crate::stored::PipelineDocuments;
+use crate::stored::{PipelineDocuments, TopicPositions};
 
 /// A topic that an engine reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +83,7 @@ impl EngineLayout {
         let source = access.find_topic(name).await.and_then(|topic| {
             if let Some(source) = &topic {
                 access.check_source(source).map_err(PipelineError::conflict)?;
+                check_not_copied_again(source, &documents.progress.source)?;
                 for output in &outputs {
                     check_no_loop(source, output).map_err(PipelineError::conflict)?;
                 }
@@ -90,6 +92,20 @@ impl EngineLayout {
         });
         Ok(Self { source: source.map_err(|error| error.message), results, targets })
     }
+}
+
+/// A new topic is read from its beginning. A mirror begins with the records of the topic that it has replaced.
+fn check_not_copied_again(source: &ClientTopic, read: &TopicPositions) -> PipelineResult<()> {
+    let is_new_mirror =
+        source.id != read.topic && source.configs.contains_key(MirrorConfigs::SOURCE);
+    if is_new_mirror && read.offsets.iter().any(|offset| *offset > 0) {
+        return Err(PipelineError::conflict(format!(
+            "a link has replaced the source {} by a mirror, whose first records have had their instances: let those \
+             end, delete the pipeline, and apply it again with `start: latest`",
+            source.name
+        )));
+    }
+    Ok(())
 }
 
 fn readable(

@@ -8,7 +8,9 @@ use ottla_format::hold::RecordHold;
 use ottla_format::owned::OwnerKeys;
 use ottla_model::{NamespaceName, TimestampMs, TopicId, TopicName, counted, printable};
 use ottla_node::utc;
+use ottla_pipelines::PipelineNames;
 
+use super::topics::TopicSurvey;
 use crate::access::ClusterAccess;
 
 /// The topics of one holder.
@@ -24,22 +26,37 @@ pub(super) struct RemainingHolds {
     pub topics: BTreeSet<TopicId>,
     /// A line for each holder, such as a cut or an endpoint of steps.
     pub lines: Vec<String>,
+    /// The stored names of the pipelines that read these topics.
+    pub pipelines: Vec<String>,
 }
 
 /// A stored hold that has not ended.
 struct ListedHold {
     topic: TopicId,
     holder: String,
-    until: Option<TimestampMs>,
+    records: RecordHold,
+}
+
+impl ListedHold {
+    /// The stored name of the holder, if that is a pipeline.
+    fn pipeline(&self) -> Option<String> {
+        let (namespace, id) = NamespaceName::split(OwnerKeys::of_holder(&self.holder)?.0);
+        Some(format!("{}{}", namespace.prefix(), PipelineNames::of_transactional_id(id)?.0))
+    }
 }
 
 pub(super) async fn remaining_holds(
     access: &ClusterAccess,
     topics: &[(TopicId, TopicName)],
+    wanted: &TopicSurvey,
 ) -> Result<RemainingHolds, CallError> {
     let names: BTreeMap<TopicId, &TopicName> =
         topics.iter().map(|(id, name)| (*id, name)).collect();
-    let mut holds = list_holds(access, &names).await?;
+    let mut holds = list_holds(access).await?;
+    // A purge of deleted topics cannot tell who has read them.
+    let readers = holds.iter().filter(|hold| names.is_empty() || names.contains_key(&hold.topic));
+    let pipelines: BTreeSet<String> = readers.filter_map(ListedHold::pipeline).collect();
+    holds.retain(|hold| wanted.is_delayed_by(hold.topic, &hold.records));
     // The hold of another namespace ends with its last alias of the topic.
     let foreign_namespace = |hold: &ListedHold| {
         let namespace = NamespaceName::of_stored(OwnerKeys::of_holder(&hold.holder)?.0);
@@ -56,18 +73,20 @@ pub(super) async fn remaining_holds(
     let mut holders: BTreeMap<&str, HeldTopics<'_>> = BTreeMap::new();
     for hold in &holds {
         let known = holders.entry(&hold.holder).and_modify(|held| held.others += 1);
-        known.or_insert(HeldTopics { first: names[&hold.topic], others: 0, until: hold.until });
+        known.or_insert(HeldTopics {
+            first: names[&hold.topic],
+            others: 0,
+            until: hold.records.until,
+        });
     }
     Ok(RemainingHolds {
         topics: holds.iter().map(|hold| hold.topic).collect(),
         lines: holders.iter().map(|(holder, held)| line(holder, held)).collect(),
+        pipelines: pipelines.into_iter().collect(),
     })
 }
 
-async fn list_holds(
-    access: &ClusterAccess,
-    names: &BTreeMap<TopicId, &TopicName>,
-) -> Result<Vec<ListedHold>, CallError> {
+async fn list_holds(access: &ClusterAccess) -> Result<Vec<ListedHold>, CallError> {
     let mut holds = Vec::new();
     let mut read = DocumentRead { range: RecordHold::all(), after: None };
     loop {
@@ -78,13 +97,12 @@ async fn list_holds(
         };
         for entry in page.found.into_iter().flatten() {
             if let Some((topic, holder)) = RecordHold::parse_key(&entry.key)
-                && names.contains_key(&topic)
-                && let until = RecordHold::decode(&entry.value).until
-                && until.map_or(OwnerKeys::of_holder(holder).is_some(), |until| {
+                && let records = RecordHold::decode(&entry.value)
+                && records.until.map_or(OwnerKeys::of_holder(holder).is_some(), |until| {
                     until > Clock::system().now()
                 })
             {
-                holds.push(ListedHold { topic, holder: holder.to_owned(), until });
+                holds.push(ListedHold { topic, holder: holder.to_owned(), records });
             }
             read.after = Some(entry.key);
         }
@@ -104,12 +122,21 @@ fn line(holder: &str, held: &HeldTopics<'_>) -> String {
     let mut shown = holder.to_owned();
     let remedy = match OwnerKeys::of_holder(holder).map(|owner| NamespaceName::split(owner.0)) {
         None => "end the hold with `ottla cut delete`".to_owned(),
-        Some((namespace, _)) if namespace.is_default() => {
-            "expire its steps or run `ottla source delete NAME`".to_owned()
-        }
         Some((namespace, id)) => {
-            shown = format!("transactional id {id} of namespace {namespace}");
-            format!("expire its steps or run `ottla source delete NAME --namespace {namespace}`")
+            let pipeline = PipelineNames::of_transactional_id(id).map(|names| names.0);
+            shown = pipeline.map_or_else(
+                || format!("transactional id {id}"),
+                |name| format!("pipeline {name}"),
+            );
+            let mut flag = String::new();
+            if !namespace.is_default() {
+                shown = format!("{shown} of namespace {namespace}");
+                flag = format!(" --namespace {namespace}");
+            }
+            match pipeline.map(printable) {
+                Some(name) => format!("let it read them (`ottla pipeline describe {name}{flag}`)"),
+                None => format!("expire its steps or run `ottla source delete NAME{flag}`"),
+            }
         }
     };
     format!(

@@ -3,7 +3,7 @@
 //! | They can be in | The purge |
 //! | --- | --- |
 //! | partitions whose retention has not trimmed them yet | waits a moment, and reports these |
-//! | topics that a cut or an input of steps holds | reports the holder |
+//! | records that a cut, a pipeline or an input of steps holds | reports the holder |
 //! | inline extents | moves these into an object |
 //! | the dirty part of a compacted partition | compacts it, and reports a part that has to wait |
 //! | its clean part: batches that cannot be rewritten, and the last tombstone | reads it, and reports these |
@@ -64,6 +64,8 @@ pub struct PurgeReport {
     pub uncompacted_topics: Vec<TopicName>,
     /// The Iceberg tables that have files. They are append-only, and keep the records that a topic has deleted.
     pub tables: Vec<TopicName>,
+    /// The pipelines that read its topics. Their tasks and their state have copies of records.
+    pub pipelines: Vec<String>,
     /// A line for each place that may still have deleted records.
     pub remaining: Vec<String>,
 }
@@ -120,13 +122,14 @@ async fn rewrite(
     merges.run(MergeMode::Purge(tick(access, AppliedIndex(0)).await?.1.time)).await?;
 
     progress::begin("checking compacted topics");
-    let holds = holds::remaining_holds(access, &options.topics).await?;
+    let holds = holds::remaining_holds(access, &options.topics, &wanted).await?;
     let verdict = reached.judge(access, &wanted, &holds.topics).await?;
     Ok(PurgeReport {
         rewrites: merges.result(),
         tombstones: verdict.tombstones,
         uncompacted_topics: reached.uncompacted_topics(),
         tables: stored_tables(access).await?,
+        pipelines: holds.pipelines,
         remaining: [merges.into_failures(), verdict.remaining, holds.lines].concat(),
     })
 }

@@ -7,6 +7,7 @@ use ottla_control_api::view::{Extent, ExtentBytes};
 use ottla_control_api::{
     CallError, FindExtents, MergePlan, PartitionCleanup, PlannedExtent, TypedCalls as _, queries,
 };
+use ottla_format::hold::RecordHold;
 use ottla_model::{ObjectId, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_storage::merge::{CompactionRemains, MergeError};
 
@@ -113,6 +114,18 @@ impl TopicSurvey {
         let firsts = self.partitions.iter().filter(|(id, _)| id.index == PartitionIndex(0));
         let uncompacted = firsts.filter(|(_, (_, cleanup))| cleanup.clean_until.is_none());
         uncompacted.map(|(_, (name, _))| name.clone()).collect()
+    }
+
+    /// Whether a hold may keep records of this survey from retention or from key compaction.
+    ///
+    /// Retention removes the oldest records first, so it does not wait for a hold that it has not reached.
+    pub fn is_delayed_by(&self, topic: TopicId, hold: &RecordHold) -> bool {
+        let partition = |index| PartitionId { topic, index: PartitionIndex(index) };
+        self.partitions.range(partition(0)..=partition(i32::MAX)).any(|(id, (_, cleanup))| {
+            let start = hold.start(id.index);
+            let is_reached = cleanup.clean_until.is_some() || start <= cleanup.retained_from;
+            is_reached && start.max(cleanup.retained_from) < cleanup.bounds.high_watermark
+        })
     }
 
     /// Compares this survey with the one from the start of the purge, and reads the compacted partitions.

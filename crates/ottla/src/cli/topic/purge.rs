@@ -38,6 +38,8 @@ struct PurgeRun {
     tombstones: u64,
     /// The Iceberg tables, which keep the records that their topics have deleted.
     tables: Vec<String>,
+    /// The pipelines, whose own topics have copies of the records of their sources.
+    pipelines: Vec<String>,
     /// The places that may still have deleted records.
     remaining: Vec<String>,
     is_complete: bool,
@@ -60,7 +62,7 @@ pub fn purge(PurgeArgs { names, args }: &PurgeArgs) -> Result<(), Failure> {
             sweep: sweep_options(config),
             condemned_delay: config.sweep.condemned_delay,
         };
-        let PurgeReport { rewrites, tombstones, uncompacted_topics, tables, remaining } =
+        let PurgeReport { rewrites, tombstones, uncompacted_topics, tables, pipelines, remaining } =
             with_progress(Box::pin(purge_all(access, &options))).await?;
         let tables = tables.iter().map(ToString::to_string);
         let tables = tables.filter(|name| names.is_empty() || names.contains(name));
@@ -72,6 +74,7 @@ pub fn purge(PurgeArgs { names, args }: &PurgeArgs) -> Result<(), Failure> {
             other_topics: all.len() - options.topics.len(),
             tombstones,
             tables: tables.collect(),
+            pipelines,
             is_complete: remaining.is_empty(),
             remaining: remaining.clone(),
         };
@@ -109,7 +112,16 @@ fn run_text(run: &PurgeRun) -> String {
             "The Iceberg table of topic {name:?} keeps its rows until they expire, or `ottla table drop` has deleted them."
         ));
     }
-    let verdict = if run.is_complete && !run.tables.is_empty() {
+    for name in &run.pipelines {
+        lines.push(format!(
+            "Pipeline {name:?} keeps copies of its source's records: in its tasks until they expire, and in its state \
+             until their instances have ended."
+        ));
+    }
+    let verdict = if run.is_complete && !run.pipelines.is_empty() {
+        "The deleted records are gone from their topics' objects, and may remain in the copies above. Backups, \
+         replicas of the bucket, versions on Azure and the controllers' disks are not covered."
+    } else if run.is_complete && !run.tables.is_empty() {
         "The deleted records are gone from the topics' objects, and may remain in these tables. Backups, \
          replicas of the bucket, versions on Azure and the controllers' disks are not covered."
     } else if run.is_complete {
