@@ -273,12 +273,14 @@ pub enum Change {
         /// The extents that were added.
         extents: Vec<Arc<Extent>>,
     },
-    /// A broker registered, or changed.
+    /// A broker registered, or changed. It is not absent any more.
     Broker(BrokerInfo),
     /// A broker's epoch is over.
     BrokerGone(BrokerId),
     /// All brokers that are fenced and not forgotten, by id. From feature level 9 on.
     AbsentBrokers(Arc<[BrokerInfo]>),
+    /// One more broker is among them. From feature level 15 on, a fence sends this in place of the list.
+    BrokerAbsent(BrokerInfo),
     /// The leader epoch after the other changes of its log entry. From feature level 9 on.
     LeaderEpoch(LeaderEpoch),
     /// An entry of the security tables was put or removed. Only for a watch of them.

@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::Change;
-use ottla_model::{LEADER_EPOCH, LeaderEpoch};
+use ottla_model::{BrokerId, LEADER_EPOCH, LeaderEpoch};
 
 use super::State;
 use crate::semantics::{
     FOLLOWED_EPOCH_MAX, LEADER_EPOCH_MAX, LEADER_EPOCH_STEP, LEADER_EPOCHS_FROM,
-    LEADER_MOVES_SKIPPED,
+    LEADER_MOVES_SKIPPED, SINGLE_ABSENCES_FROM,
 };
 use crate::view_changes::ViewChanges;
 
@@ -61,7 +61,19 @@ impl State {
         }
     }
 
-    /// As [`Self::move_leaders`], after a broker has registered, was fenced or was forgotten.
+    /// As [`Self::move_leaders`], after a broker has registered or was fenced.
+    pub(crate) fn presence_changed(&mut self, broker: BrokerId, changes: &mut ViewChanges) {
+        if self.feature_level() < SINGLE_ABSENCES_FROM {
+            return self.membership_changed(changes);
+        }
+        if let Some(absent) = self.brokers.fenced_infos().find(|info| info.author.broker == broker)
+        {
+            changes.push(Change::BrokerAbsent(absent));
+        }
+        self.move_leaders(changes);
+    }
+
+    /// As [`Self::move_leaders`], after any change of the absent brokers. Watchers get all of them.
     pub(crate) fn membership_changed(&mut self, changes: &mut ViewChanges) {
         if self.feature_level() >= LEADER_EPOCHS_FROM {
             changes.push(Change::AbsentBrokers(self.absent_in_view()));

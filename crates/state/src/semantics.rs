@@ -112,6 +112,10 @@ pub const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
 /// From this level on, an accepted loss keeps the transactional ids, and fences their producers.
 pub const LOSS_FENCES_PRODUCERS_FROM: FeatureLevel = FeatureLevel(15);
 
+/// From this level on, a registration or a fence shows watchers its own broker, and not all absent ones. With the lists,
+/// the bytes for the restart of a zone grow with the cube of the cluster's size.
+pub const SINGLE_ABSENCES_FROM: FeatureLevel = FeatureLevel(15);
+
 /// The most outcomes of decided objects that are kept per broker epoch. A broker has a few dozen
 /// objects in flight and moves its frontier with every commit. One that is a thousand behind has
 /// stopped reading replies, and gets "not yet" until its frontier moves.

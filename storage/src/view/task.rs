@@ -179,8 +179,9 @@ impl View {
                 self.partitions.forget_below(*partition, *until)
             }
             Change::Cursor(moved) => drop(self.cursors.send(Arc::clone(moved))),
-            Change::Broker(broker) => brokers.change_broker(broker.author.broker, Some(broker)),
-            Change::BrokerGone(broker) => brokers.change_broker(*broker, None),
+            Change::Broker(broker) => brokers.register(broker),
+            Change::BrokerGone(broker) => brokers.unregister(*broker),
+            Change::BrokerAbsent(broker) => brokers.add_absent(broker),
             Change::AbsentBrokers(absent) => brokers.absent = Arc::clone(absent),
             Change::LeaderEpoch(epoch) => brokers.leader_epoch = *epoch,
             // Of another scope.

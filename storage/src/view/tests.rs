@@ -41,7 +41,7 @@ impl View {
     /// Replaces the entry of a broker in this view alone.
     pub(crate) fn replace_broker(&self, broker: &BrokerInfo) {
         let mut brokers = self.brokers_snapshot();
-        brokers.change_broker(broker.author.broker, Some(broker));
+        brokers.register(broker);
         self.replace_brokers(brokers);
     }
 

@@ -14,7 +14,8 @@
 //!            4 Broker    broker                    5 BrokerGone     id
 //!            6 Topic     topic · assignment        7 AbsentBrokers  list of broker
 //!            8 LeaderEpoch  epoch                  9 Security       change
-//!           10 Aborted   partition · range
+//!           10 Aborted   partition · range        11 Compacted      partition · offset
+//!           12 Cursor    cursor                   13 BrokerAbsent   broker
 //!
 //! extents    list of (base offset · last offset · max timestamp · flags u8 · bytes)
 //! bytes      0 · id · name · size · position · length    in an object
@@ -25,8 +26,8 @@
 //!
 //! Event 4 and the changes 6 to 8 are written only for values that the others cannot express. A state has such
 //! values from feature level 9 on, so brokers of earlier versions never receive them. Event 5 and change 9 go only
-//! to a reader that starts a watch of the security tables. Change 10 needs feature level 12. Bytes of kind 3 go only to a
-//! reader that knows level 15.
+//! to a reader that starts a watch of the security tables. Change 10 needs feature level 12, and change 13 level 15.
+//! Bytes of kind 3 go only to a reader that knows level 15.
 //!
 //! Neighbouring extents often share their object: a commit adds extents to many partitions from one. It
 //! is written once and shared in memory again by the reader. "Before" is counted over a whole event.
@@ -225,6 +226,7 @@ fn put_change(out: &mut Vec<u8>, change: &Change, codec: &mut ExtentCodec) {
         Change::Aborted { partition, range } => put_variant(out, 10, &(*partition, *range)),
         Change::Compacted { partition, until } => put_variant(out, 11, &(*partition, *until)),
         Change::Cursor(moved) => put_variant(out, 12, moved),
+        Change::BrokerAbsent(broker) => put_variant(out, 13, broker),
     }
 }
 
@@ -252,6 +254,7 @@ fn read_change(r: &mut ByteReader<'_>, codec: &mut ExtentCodec) -> Result<Change
             until: WireValue::read(r, "offset")?,
         },
         12 => Change::Cursor(WireValue::read(r, "cursor")?),
+        13 => Change::BrokerAbsent(WireValue::read(r, "absent broker")?),
         kind => return Err(unknown("change", kind)),
     })
 }

@@ -28,7 +28,7 @@ use ottla_storage::zone::ZoneMember;
 use tokio::sync::watch;
 
 use super::placement::serving;
-use super::witnesses::choose_witnesses;
+use super::witnesses::{choose_witnesses, first_turn, in_turn};
 use crate::limits::{CUT_OFF_ASKED_MAX, CUT_OFF_PAUSE, CUT_OFF_SILENCE};
 
 /// The brokers as the clients of a cut-off broker see them. Clones share them.
@@ -160,8 +160,10 @@ impl CutOffWatch {
             true => broker.profile.az == *own_zone,
             false => is_own(broker),
         };
-        let asked = brokers.iter().filter(|broker| !is_near(broker)).take(CUT_OFF_ASKED_MAX);
-        let asked: Vec<_> = asked.map(|broker| broker.profile.internal.clone()).collect();
+        let far = brokers.iter().filter(|broker| !is_near(broker)).collect();
+        // The same ones in each round, so that clients are not sent back and forth.
+        let asked = in_turn(far, first_turn(&brokers, self.own.author.broker), CUT_OFF_ASKED_MAX);
+        let asked: Vec<_> = asked.iter().map(|broker| broker.profile.internal.clone()).collect();
         if asked.is_empty() || (self.reach)(asked).await {
             return None;
         }
@@ -255,6 +257,33 @@ mod tests {
         watched.others_answer.store(true, Ordering::Relaxed);
         delay(SESSION * 3).await;
         assert_eq!(watched.shown(), [1, 2, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_is_not_cut_off_because_one_large_zone_is_down() {
+        let control = MemoryControl::default();
+        let (view, _task) = View::start(control.watch(WatchStart::default()), &Metrics::new());
+        let zones = ["down", "own", "other"];
+        let mut brokers: Vec<_> = (0..60).map(|id| broker(id, zones[id as usize / 20])).collect();
+        for broker in &mut brokers {
+            let profile = Arc::make_mut(&mut broker.profile);
+            profile.internal = HostPort::new(&profile.az.0, 9093);
+        }
+        let own = brokers[20].clone();
+        control.publish_reset(ClusterView { brokers, ..ClusterView::default() });
+        delay(CUT_OFF_PAUSE).await;
+        let mut watch = CutOffWatch {
+            own,
+            view,
+            cut_off: CutOffBrokers::default(),
+            reach: Box::new(|nodes| Box::pin(ready(nodes.iter().any(|node| node.host == "other")))),
+            ask_sessions: Box::new(|_| Box::pin(ready(None))),
+        };
+        assert_eq!(watch.brokers_when_silent().await, None);
+
+        watch.reach =
+            Box::new(|nodes| Box::pin(ready(nodes.iter().any(|node| node.host == "own"))));
+        assert!(watch.brokers_when_silent().await.is_some());
     }
 
     #[tokio::test(start_paused = true)]

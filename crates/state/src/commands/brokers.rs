@@ -68,7 +68,7 @@ impl State {
         changes.push(Change::Broker(info));
         // No client has seen a leader before the first broker of a cluster.
         if epoch != Counters::START.next_broker_epoch {
-            self.membership_changed(changes);
+            self.presence_changed(broker, changes);
         }
         Ok(epoch)
     }
@@ -107,7 +107,7 @@ impl State {
             let departure = DepartureEntry { at: self.time(), vanished_after };
             self.departures.set(author.broker, Some(departure), &mut self.tracker);
         }
-        self.membership_changed(changes);
+        self.presence_changed(author.broker, changes);
     }
 
     /// Forgets absent brokers. That is safe at any time: an unknown epoch is fenced, none is assigned twice,

@@ -77,6 +77,25 @@ fn a_raise_of_the_level_shows_the_brokers_that_are_absent_already() {
 }
 
 #[test]
+fn from_level_15_on_a_fence_or_a_return_shows_no_other_absent_broker() {
+    for level in [14, 15] {
+        let mut fixture = Fixture::at_level(level);
+        fixture.apply(CommandBody::RegisterBroker(register(2, 21)));
+        fixture.apply(CommandBody::FenceBroker(fixture.author));
+        let fence = fixture.changes_of(CommandBody::FenceBroker(SECOND));
+        let both = fixture.state.view([]).absent_brokers;
+        let comeback = fixture.changes_of(CommandBody::RegisterBroker(register(2, 22)));
+        // Between the change of the broker and that of the epoch.
+        let shown = [fence, comeback].map(|changes| changes[1..changes.len() - 1].to_vec());
+        let expected = match level {
+            14 => [both.clone(), both[..1].into()].map(|list| vec![Change::AbsentBrokers(list)]),
+            _ => [vec![Change::BrokerAbsent(both[1].clone())], Vec::new()],
+        };
+        assert_eq!(shown, expected);
+    }
+}
+
+#[test]
 fn an_earlier_state_continues_above_the_epochs_of_the_lost_time() {
     for level_of_copy in [8, 9] {
         let mut fixture = Fixture::at_level(level_of_copy);

@@ -446,7 +446,7 @@ fn events() -> Vec<WatchEvent> {
         Change::Topic(topic),
         Change::TopicDeleted(TopicId(4)),
         changed(),
-        Change::Broker(broker),
+        Change::Broker(broker.clone()),
         Change::BrokerGone(BrokerId(2)),
         changed(),
     ];
@@ -463,5 +463,6 @@ fn events() -> Vec<WatchEvent> {
         transactions::abort(),
         merges::compacted(),
         share::moved(),
+        WatchEvent::Changes { applied, changes: [Change::BrokerAbsent(broker)].into() },
     ]
 }

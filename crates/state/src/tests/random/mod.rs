@@ -377,15 +377,18 @@ impl Comparison {
         } else if is_reassigned || old.brokers != new.brokers {
             assert!(new.leader_epoch.0 >= old.leader_epoch.0 + 4);
         }
-        let (mut epoch, mut absent) = (old.leader_epoch, old.absent_brokers);
+        let (mut epoch, mut absent) = (old.leader_epoch, old.absent_brokers.to_vec());
         for change in changes {
             match change {
                 Change::LeaderEpoch(new) => epoch = *new,
-                Change::AbsentBrokers(new) => absent = new.clone(),
+                Change::AbsentBrokers(new) => absent = new.to_vec(),
+                Change::BrokerAbsent(new) => absent.push(new.clone()),
+                Change::Broker(new) => absent.retain(|old| old.author.broker != new.author.broker),
                 _ => {}
             }
         }
-        assert_eq!((epoch, absent), (new.leader_epoch, new.absent_brokers));
+        absent.sort_by_key(|info| info.author.broker);
+        assert_eq!((epoch, &*absent), (new.leader_epoch, &*new.absent_brokers));
     }
 
     /// Compares everything that can be read with the model.
