@@ -40,7 +40,8 @@ impl ConsumerGroup {
         self.assignment_charge = Some(charge);
         self.assigned_partitions = partitions;
         if is_changed {
-            self.epoch += 1;
+            // Members still reach their targets when the number has no room left.
+            self.epoch = self.epoch.saturating_add(1);
             self.changes.add();
             info!(
                 group = %self.id, epoch = self.epoch, members = self.members.len(), partitions,

@@ -236,7 +236,7 @@ impl Consumers {
             member.step_end = None;
             let released = std::mem::take(&mut assignment.revoking);
             released.iter().for_each(|partition| _ = self.held.remove(partition));
-            reached = epoch.min(reached + 1);
+            reached = epoch.min(reached.saturating_add(1));
             step.is_moved = true;
         }
         let lost: BTreeSet<_> = assignment.assigned.difference(&member.target).copied().collect();

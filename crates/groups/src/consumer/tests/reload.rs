@@ -50,3 +50,19 @@ fn members_that_died_with_their_coordinator_are_removed() {
     assert!(group.machine.can_unload());
     assert!(group.stored.is_some_and(|stored| stored.members.is_empty()));
 }
+
+#[test]
+fn partitions_still_change_owners_at_the_highest_epoch() {
+    let mut group = TestConsumers::new(2);
+    group.join("gone");
+    group.leave("gone", None, false).unwrap();
+    group.stored.as_mut().unwrap().generation = i32::MAX - 1;
+    group.reload();
+    assert_eq!(group.join("a").epoch, i32::MAX);
+    assert_eq!(group.join("b").assigned, Some(partitions(&[])));
+    assert_eq!(group.heartbeat(alive("a", i32::MAX)).unwrap().assigned, Some(partitions(&[0])));
+    assert_eq!(group.report("b", i32::MAX, &[]).assigned, None);
+    group.report("a", i32::MAX, &[0]);
+    assert_eq!(group.report("b", i32::MAX, &[]).assigned, Some(partitions(&[1])));
+    assert_eq!(group.machine.state(), ConsumerGroupState::Stable);
+}

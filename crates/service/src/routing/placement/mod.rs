@@ -18,12 +18,14 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{BrokerInfo, SessionStatus};
 use ottla_model::{Az, BrokerId, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
@@ -31,6 +33,9 @@ use crate::options::ListenerOptions;
 
 pub(crate) use self::ranks::RankedBrokers;
 pub use self::ranks::RankedTopic;
+
+/// The ranks of a topic are kept for this time after their last use: two periodic refreshes of a client's metadata.
+const UNUSED_RANKS_KEPT: Duration = Duration::from_secs(600);
 
 /// The placements for the present membership, by listener.
 pub struct Placements {
@@ -134,9 +139,29 @@ pub struct Placement {
 /// The ranks of the topics that clients have asked for.
 #[derive(Default)]
 struct TopicRanks {
-    by_topic: BTreeMap<TopicId, Arc<RankedTopic>>,
+    by_topic: BTreeMap<TopicId, KeptRanks>,
     /// The number of replicas of all of them.
     replicas: usize,
+    /// The earliest time of the next search for unused ones.
+    next_search: Option<Instant>,
+}
+
+struct KeptRanks {
+    ranked: Arc<RankedTopic>,
+    /// Whether a client has asked for them since the last search.
+    is_used: bool,
+}
+
+impl TopicRanks {
+    /// Drops the ranks that nobody asks for, such as those of deleted topics. A membership can last for months.
+    fn drop_unused(&mut self, now: Instant) {
+        if self.next_search.is_some_and(|due| now < due) {
+            return;
+        }
+        self.next_search = Some(now + UNUSED_RANKS_KEPT);
+        self.by_topic.retain(|_, kept| std::mem::take(&mut kept.is_used));
+        self.replicas = self.by_topic.values().map(|kept| kept.ranked.size()).sum();
+    }
 }
 
 impl Placement {
@@ -264,16 +289,20 @@ impl Placement {
     /// The ranks of a topic's partitions. They are computed for the first client that asks.
     pub fn topic(&self, topic: &TopicInfo) -> Arc<RankedTopic> {
         let mut ranks = self.ranks.lock();
-        if let Some(ranked) = ranks.by_topic.get(&topic.id).filter(|ranked| ranked.is_of(topic)) {
-            return ranked.clone();
+        let kept = ranks.by_topic.get_mut(&topic.id);
+        if let Some(kept) = kept.filter(|kept| kept.ranked.is_of(topic)) {
+            kept.is_used = true;
+            return kept.ranked.clone();
         }
+        ranks.drop_unused(Instant::now());
         let ranked = Arc::new(RankedTopic::new(self.replicas.clone(), topic, self.is_even));
         if ranks.replicas + ranked.size() > PLACED_REPLICAS_MAX {
             *ranks = TopicRanks::default();
         }
         ranks.replicas += ranked.size();
-        let before = ranks.by_topic.insert(topic.id, ranked.clone());
-        ranks.replicas -= before.map_or(0, |before| before.size());
+        let kept = KeptRanks { ranked: ranked.clone(), is_used: true };
+        let before = ranks.by_topic.insert(topic.id, kept);
+        ranks.replicas -= before.map_or(0, |before| before.ranked.size());
         ranked
     }
 }

@@ -220,3 +220,17 @@ fn a_stored_list_overrides_that_of_the_config() {
     let changes = [(0, vec![]), (2, vec![BrokerId(5), BrokerId(0)])].into();
     assert_eq!(ChosenReplicas::of(&topic).as_config(&changes), "1:4,2:5:0");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_ranks_of_topics_that_come_and_go_do_not_pile_up() {
+    let placement = placement(&six());
+    let lasting = placement.topic(&topic(1, 1));
+    for id in 100..200 {
+        let name = TopicName::new("brief").unwrap();
+        placement.topic(&TopicInfo::new(TopicId(id), name, 1, 1, BTreeMap::new()));
+        assert!(Arc::ptr_eq(&lasting, &placement.topic(&topic(1, 1))));
+        tokio::time::advance(UNUSED_RANKS_KEPT).await;
+    }
+    let ranks = placement.ranks.lock();
+    assert_eq!((ranks.by_topic.len(), ranks.replicas), (3, 3 * lasting.size()));
+}
