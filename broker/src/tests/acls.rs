@@ -122,11 +122,22 @@ async fn an_invalid_acl_fails_alone() {
         good().with_principal("alice".into()),
         good().with_operation(ANY),
         good().with_permission_type(ANY),
+        good().with_host("".into()),
+        good().with_host("10.0.0.0/33".into()),
         good(),
+        good().with_host("10.0.0.0/8".into()),
     ];
     let codes = create(&mut client, acls).await;
-    assert_eq!(codes, [&[Kafka::InvalidRequest.code(); 8][..], &[0]].concat());
-    assert_eq!(list(&mut client, ANY, None).await, ["t 1"]);
+    assert_eq!(codes, [&[Kafka::InvalidRequest.code(); 10][..], &[0, 0]].concat());
+    assert_eq!(list(&mut client, ANY, None).await, ["t 2"]);
+}
+
+#[tokio::test]
+async fn a_network_is_refused_while_a_broker_could_ignore_it() {
+    let world = world(MemoryControl::at_feature_level(14)).await;
+    let acls = vec![acl(LITERAL, "t").with_host("10.0.0.0/8".into()), acl(LITERAL, "t")];
+    let codes = create(&mut world.client().await, acls).await;
+    assert_eq!(codes, [Kafka::UnsupportedVersion.code(), 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,7 +33,9 @@ pub fn acl_flaw(acl: &AclBinding) -> Option<String> {
     let is_supported =
         *operation == AclOperation::All || supported_operations(resource.kind).contains(operation);
     let other = match () {
-        () if !is_matchable_host(host) => Some("the host must be an IP address or '*'"),
+        () if !is_matchable_host(host) => {
+            Some("the host must be an IP address, a CIDR block or '*'")
+        }
         () if is_unspecified(host) => Some("no client has this address; '*' stands for all"),
         () if !is_supported => Some("this type of resource has no such operation"),
         () => doubt_of(acl).filter(|_| *permission == AclPermission::Deny),

@@ -71,10 +71,28 @@ fn a_host_matches_in_every_spelling() {
         assert!(matches(host, "fe80::a") && !matches(host, "fe80::b"), "{host}");
     }
     assert!(matches("10.0.0.1", "::ffff:10.0.0.1") && matches("::ffff:a00:1", "10.0.0.1"));
-    for host in ["localhost", "127.0.0.0/8", "127.0.0.*", "127.0.0.1%lo", ""] {
+    for host in ["localhost", "127.0.0.0/33", "::ffff:7f00:0/104", "127.0.0.*", "127.0.0.1%lo", ""]
+    {
         assert!(!matches(host, "127.0.0.1") && !is_matchable_host(host), "{host}");
     }
     assert!(is_matchable_host("*") && is_matchable_host("::1"));
+}
+
+#[test]
+fn a_network_allows_or_denies_each_of_its_addresses() {
+    let principal = Principal::user("a");
+    let authorizer = authorizer(&[
+        "ALLOW User:a 10.0.0.0/8 READ TOPIC LITERAL t",
+        "DENY User:a 10.1.0.0/16 READ TOPIC LITERAL t",
+        "ALLOW User:a 2001:db8::/32 READ TOPIC LITERAL t",
+    ]);
+    let allows = |client| authorizer.allows(requester(&principal, client), Read, Topic, "t");
+    for client in ["10.0.0.0", "10.255.255.255", "::ffff:10.2.0.1", "2001:db8:1::7"] {
+        assert!(allows(client), "{client}");
+    }
+    for client in ["10.1.255.255", "::ffff:10.1.0.1", "11.0.0.0", "2001:db9::"] {
+        assert!(!allows(client), "{client}");
+    }
 }
 
 #[test]

@@ -8,21 +8,25 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use ottla_authorizer::{AclFilter, AuditEntry, PatternFilter};
+use ottla_authorizer::{AclFilter, AuditEntry, PatternFilter, is_matchable_host};
 use ottla_control_api::names::NameScope;
 use ottla_control_api::security::{
     DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
 };
-use ottla_model::{AclBinding, AclOperation, AclResource, PatternType, ResourceType};
+use ottla_model::{AclBinding, AclOperation, AclResource, FeatureLevel, PatternType, ResourceType};
 
 use super::change_turns::ChangeTurns;
 use super::namespaces::RESERVED_NAME;
 use super::{Caller, Service};
+use crate::configs::topic::has_level;
 use crate::limits::{CHANGES_PER_REQUEST_MAX, VIEW_REFRESH_MAX};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// ACLs in the results of one deletion. Each filter lists its own, so they may repeat.
 const DELETED_LISTED_MAX: usize = 10 * CHANGES_PER_REQUEST_MAX;
+
+/// From this level on, all brokers match a host that is a network. An earlier one would ignore a DENY with it.
+const NETWORKS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// The ACLs that one filter selected, each with the result of its deletion.
 pub type DeletedAcls = Vec<(AclBinding, Result<(), ServiceError>)>;
@@ -60,7 +64,15 @@ impl Service {
             return Err(ServiceError::new(Kind::PolicyViolation, message));
         }
         let scope = self.access(caller).scope();
-        let acls: Vec<_> = acls.into_iter().map(|acl| check_new(&scope, acl?)).collect();
+        let mut acls: Vec<_> = acls.into_iter().map(|acl| check_new(&scope, acl?)).collect();
+        if acls.iter().flatten().any(has_network)
+            && !has_level(&self.context, NETWORKS_FROM).await?
+        {
+            let message = "a network as the host needs a higher feature level: run `ottla cluster upgrade finalize`";
+            for acl in acls.iter_mut().filter(|acl| acl.as_ref().is_ok_and(has_network)) {
+                *acl = Err(ServiceError::fixed(Kind::Unsupported, message));
+            }
+        }
         let put = |acl| SecurityChange::Put(SecurityEntry::Acl(acl));
         let valid = acls.iter().flatten().collect();
         let mut results = self.change_acls(caller, "CreateAcls", valid, put).await.into_iter();
@@ -166,7 +178,8 @@ impl Service {
             return false;
         }
         // A token does not record the address of its requester.
-        let host = changed.host.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let address = changed.host.split_once('/').map_or(&*changed.host, |(first, _)| first);
+        let host = address.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let requester = self.local_caller(token.requester.clone(), SocketAddr::new(host, 0), "");
         let AclResource { pattern, name, .. } = &changed.resource;
         let owner = token.owner.local();
@@ -192,12 +205,20 @@ impl Service {
     }
 }
 
+fn has_network(acl: &AclBinding) -> bool {
+    acl.host.contains('/')
+}
+
 fn check_new(scope: &NameScope, acl: AclBinding) -> Result<AclBinding, ServiceError> {
     let AclResource { kind, name, .. } = &acl.resource;
     let problem = if *kind == ResourceType::Cluster && &**name != AclResource::CLUSTER_NAME {
         "The only valid name for the CLUSTER resource is kafka-cluster"
     } else if name.is_empty() {
         "Invalid empty resource name"
+    } else if acl.host.is_empty() {
+        "The host is empty; * stands for all hosts"
+    } else if has_network(&acl) && !is_matchable_host(&acl.host) {
+        "The host is no CIDR block, such as 10.1.0.0/16"
     } else if scope.is_reserved(name) || scope.is_reserved(acl.principal.name()) {
         RESERVED_NAME
     } else {

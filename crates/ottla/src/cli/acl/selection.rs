@@ -188,10 +188,10 @@ pub struct AclSelection {
     /// Principal that is denied, whatever other ACLs allow.
     #[arg(long, value_name = "PRINCIPAL")]
     deny_principal: Vec<String>,
-    /// IP address from which it is allowed. The default is all.
+    /// IP address or CIDR block from which it is allowed. The default is all.
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     allow_host: Vec<String>,
-    /// IP address from which it is denied. The default is all.
+    /// IP address or CIDR block from which it is denied. The default is all.
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     deny_host: Vec<String>,
     #[command(flatten)]
