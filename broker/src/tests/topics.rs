@@ -244,10 +244,11 @@ async fn the_offsets_topic_begins_at_its_oldest_record_and_serves_earlier_positi
 
     commit(&mut client, "d").await;
     world.control.pass_time(1_000);
-    assert!(marks(&mut client, -2).await[0] > ends[0], "the first commit is superseded");
+    let start = marks(&mut client, -2).await[0];
+    assert!(start > ends[0], "the first commit is superseded");
     for stored in [0, ends[0]] {
         let read = fetched(&mut client, "__consumer_offsets", stored).await;
-        assert_eq!(read.error_code, 0);
+        assert_eq!((read.error_code, read.log_start_offset), (0, start));
         assert!(!read.records.unwrap().is_empty(), "from {stored}");
     }
 

@@ -16,7 +16,7 @@
 //!
 //! An operator who has measured that decompression costs too much can switch it off for large
 //! batches (`produce.check_large_batches`). They are decompressed all the same where their topic
-//! needs keys, or where the maximum timestamp in their header cannot be true.
+//! needs keys or limits the length of records, or where the maximum timestamp in their header cannot be true.
 //!
 //! [`CHECK_TURN_MAX`]: limits::CHECK_TURN_MAX
 
@@ -153,6 +153,7 @@ impl RecordCheck {
         let may_stay_compressed = !self.checks_large_batches
             && batch.body_bytes() > limits::SMALL_BATCH_BYTES
             && !rules.keys_required
+            && rules.decompressed_bytes_max.is_none()
             && batch.has_plausible_max_timestamp();
         if may_stay_compressed {
             CheckStage::Done(batch.with_unchecked_records(rules))
@@ -314,5 +315,8 @@ mod tests {
         let mut compacted = unchecked(&damaged);
         compacted.rules.keys_required = true;
         assert!(lenient.check(CLIENT, RequestTime::default, vec![compacted]).await[0].is_err());
+        let mut limited = unchecked(&whole);
+        limited.rules.decompressed_bytes_max = Some(noise.len());
+        assert!(lenient.check(CLIENT, RequestTime::default, vec![limited]).await[0].is_err());
     }
 }

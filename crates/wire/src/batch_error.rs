@@ -130,6 +130,14 @@ pub enum RefusedReason {
     /// The record has no key, and the topic is compacted.
     #[error("records in a compacted topic need a key")]
     NoKey,
+    /// The record is too long after its decompression.
+    #[error("it has {bytes} bytes after decompression; max.decompressed.message.bytes is {max}")]
+    TooLarge {
+        /// Its length.
+        bytes: usize,
+        /// The topic's limit.
+        max: usize,
+    },
     /// The timestamp is too far from the broker's time.
     #[error("timestamp {timestamp} is too far from the broker's time {now}")]
     Timestamp {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_format::command::{EntityConfigs, EntityKind};
 
-use super::{TopicConfig, TopicSettings, find};
+use super::{DECOMPRESSED_MAX, TopicConfig, TopicSettings, find};
 use crate::view::TopicInfo;
 
 /// See the module.
@@ -38,6 +38,7 @@ impl TopicDefaults {
         ("log.roll.ms", "segment.ms"),
         ("log.segment.bytes", "segment.bytes"),
         ("log.segment.delete.delay.ms", "file.delete.delay.ms"),
+        (DECOMPRESSED_MAX, DECOMPRESSED_MAX),
         ("message.max.bytes", "max.message.bytes"),
         ("min.insync.replicas", "min.insync.replicas"),
         ("unclean.leader.election.enable", "unclean.leader.election.enable"),

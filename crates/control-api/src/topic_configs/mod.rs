@@ -26,7 +26,7 @@ pub use iceberg::{
     TABLE_LAG, TABLE_MODE, TABLE_PARTITIONING, TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode,
 };
 pub use schema_validation::SchemaValidation;
-pub use settings::{CompactionSettings, Retention, TopicCodec, TopicSettings};
+pub use settings::{CompactionSettings, Retention, TimestampWindow, TopicCodec, TopicSettings};
 pub use storage_class::{STORAGE_CLASS, STORAGE_CLASS_AFTER, StoragePolicy};
 pub use table::TOPIC_CONFIGS;
 pub use tags::{
@@ -51,6 +51,12 @@ const LIKENESS_MIN: f64 = 0.8;
 
 /// From this level on, topics can have tags, grow with their load, and move records to a storage class.
 pub const POLICIES_FROM: FeatureLevel = FeatureLevel(15);
+
+/// The largest record in a compressed batch. Brokers have its default under the same name.
+pub const DECOMPRESSED_MAX: &str = "max.decompressed.message.bytes";
+
+/// Its default and its highest value, which stands for no limit.
+const DECOMPRESSED_UNLIMITED: i64 = 2_147_483_639;
 
 /// The one config whose default is a setting of the broker.
 pub const LINGER: &str = "ottla.linger.ms";

@@ -6,7 +6,10 @@ use std::time::Duration;
 use ottla_format::wire_value::wire_enum;
 use ottla_model::TimestampType;
 
-use super::{HOLD_MAX, LINGER, SCHEMA_VALIDATION, SchemaValidation, WRITE_CLASS, WriteClass, find};
+use super::{
+    DECOMPRESSED_MAX, DECOMPRESSED_UNLIMITED, HOLD_MAX, LINGER, SCHEMA_VALIDATION,
+    SchemaValidation, WRITE_CLASS, WriteClass, find,
+};
 use crate::MirrorConfigs;
 
 /// The values of a topic's configs, Kafka's defaults included.
@@ -14,12 +17,12 @@ use crate::MirrorConfigs;
 pub struct TopicSettings {
     /// `max.message.bytes`
     pub batch_bytes_max: usize,
+    /// `max.decompressed.message.bytes`; `None`: without a limit.
+    pub decompressed_bytes_max: Option<usize>,
     /// `message.timestamp.type`
     pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`
-    pub timestamp_before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`
-    pub timestamp_after_max_ms: i64,
+    /// The timestamps that producers may set.
+    pub timestamp_window: TimestampWindow,
     /// Whether `cleanup.policy` includes `compact`.
     pub keys_required: bool,
     /// `ottla.linger.ms`, when it is set.
@@ -42,6 +45,15 @@ pub struct TopicSettings {
     pub compaction: CompactionSettings,
     /// Whether only a link appends to it.
     pub is_mirrored: bool,
+}
+
+/// The allowed distance of a record's timestamp from the broker's time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampWindow {
+    /// `message.timestamp.before.max.ms`
+    pub before_max_ms: i64,
+    /// `message.timestamp.after.max.ms`
+    pub after_max_ms: i64,
 }
 
 /// The configs of key compaction.
@@ -115,14 +127,19 @@ impl TopicSettings {
         let is_limited = time_ms.is_some() || bytes.is_some();
         let retention = Retention { time_ms, bytes, hold_max_ms: number(HOLD_MAX) };
         let linger = set(LINGER).and_then(|ms| ms.trim().parse().ok());
+        let decompressed =
+            Some(number(DECOMPRESSED_MAX)).filter(|bytes| *bytes < DECOMPRESSED_UNLIMITED);
         Self {
             batch_bytes_max: usize::try_from(number("max.message.bytes")).unwrap_or(0),
+            decompressed_bytes_max: decompressed.and_then(|bytes| usize::try_from(bytes).ok()),
             timestamp_type: match text("message.timestamp.type") {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
-            timestamp_before_max_ms: number("message.timestamp.before.max.ms"),
-            timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
+            timestamp_window: TimestampWindow {
+                before_max_ms: number("message.timestamp.before.max.ms"),
+                after_max_ms: number("message.timestamp.after.max.ms"),
+            },
             keys_required: policies().any(|policy| policy == "compact"),
             linger: linger.map(Duration::from_millis),
             write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),

@@ -1,11 +1,11 @@
 //! The entries of the table.
 
 use super::{
-    ConfigEffect, ConfigType, GROWTH_BYTES, GROWTH_COOLDOWN, GROWTH_MAX, GROWTH_MOVES_KEYS,
-    GROWTH_RECORDS, GROWTH_WINDOW, HOLD_GROUPS, HOLD_MAX, LINGER, REPLICAS, SCHEMA_VALIDATION,
-    STORAGE_CLASS, STORAGE_CLASS_AFTER, SchemaValidation, TABLE_LAG, TABLE_MODE,
-    TABLE_PARTITIONING, TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode, TopicConfig, WRITE_CLASS,
-    WriteClass,
+    ConfigEffect, ConfigType, DECOMPRESSED_MAX, DECOMPRESSED_UNLIMITED, GROWTH_BYTES,
+    GROWTH_COOLDOWN, GROWTH_MAX, GROWTH_MOVES_KEYS, GROWTH_RECORDS, GROWTH_WINDOW, HOLD_GROUPS,
+    HOLD_MAX, LINGER, REPLICAS, SCHEMA_VALIDATION, STORAGE_CLASS, STORAGE_CLASS_AFTER,
+    SchemaValidation, TABLE_LAG, TABLE_MODE, TABLE_PARTITIONING, TABLE_RETENTION, TABLE_SNAPSHOTS,
+    TableMode, TopicConfig, WRITE_CLASS, WriteClass,
 };
 use crate::namespace_limits::RecordFlow;
 
@@ -112,6 +112,13 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         from(1),
         LONG_MAX,
         "The maximum time that a record stays uncompacted.",
+    ),
+    honoured(
+        DECOMPRESSED_MAX,
+        ConfigType::Integer { min: 1, max: DECOMPRESSED_UNLIMITED },
+        "2147483639",
+        "The largest record in a compressed batch, in bytes after decompression. Stored records \
+         are not checked again.",
     ),
     honoured(
         "max.message.bytes",
@@ -300,6 +307,8 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
          topics of common tools. `bulk`: never.",
     ),
     kept("preallocate", ConfigType::Boolean, "false", "Applies to Kafka's segment files."),
+    kept("remote.copy.lag.bytes", from(-1), "-1", "Applies to Kafka's tiered storage."),
+    kept("remote.copy.lag.ms", from(-1), "0", "Applies to Kafka's tiered storage."),
     kept(
         "remote.log.copy.disable",
         ConfigType::Boolean,

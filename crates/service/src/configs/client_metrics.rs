@@ -50,6 +50,11 @@ pub fn describe(set: &EntityConfigs, name: &str) -> Result<Vec<DescribedConfig>,
     Ok(described.into())
 }
 
+/// Whether a config is a list, which is empty by default.
+pub fn is_list(config: &str) -> bool {
+    [MATCH, METRICS].contains(&config)
+}
+
 /// The names of all subscriptions.
 pub fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
     set.keys().filter_map(subscription_name)

@@ -1,6 +1,6 @@
 //! The two ways to alter configs: edits of single values, and the replacement of all.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::topic_configs::{self, ConfigType, REPLICAS};
 use ottla_control_api::view::TopicInfo;
@@ -44,7 +44,8 @@ pub(crate) fn topic_change(
 ) -> Result<TopicChange, ServiceError> {
     let mut change = TopicChange::default();
     for config in configs {
-        insert_once(&mut change.changes, config, changed_value(Some(topic), config)?)?;
+        let changed = changed_value(config, || list_of_topic(topic, config.name))?;
+        insert_once(&mut change.changes, config, changed)?;
         if [EditKind::APPEND, EditKind::SUBTRACT].contains(&config.kind) {
             let present = topic.configs.get(config.name).cloned();
             change.expected.insert(config.name.to_owned(), present);
@@ -53,11 +54,30 @@ pub(crate) fn topic_change(
     Ok(change)
 }
 
-/// The changes of a resource other than a topic.
-pub(crate) fn other_changes(configs: &[ConfigEdit<'_>]) -> Result<ConfigChanges, ServiceError> {
+/// The present value of a topic's list; `None` for a config that is no list.
+fn list_of_topic(topic: &TopicInfo, name: &str) -> Option<String> {
+    let config = topic_configs::find(name);
+    let config = config.filter(|config| matches!(config.value_type, ConfigType::ListOf(_)))?;
+    Some(match name {
+        REPLICAS => ChosenReplicas::of(topic).as_config(&[].into()),
+        _ => topic.configs.get(name).map_or(config.default, String::as_str).to_owned(),
+    })
+}
+
+/// The changes of a resource other than a topic, which has the configs `set`. `list_default` returns the default of
+/// a config that is a list.
+pub(crate) fn other_changes(
+    set: &BTreeMap<String, String>,
+    configs: &[ConfigEdit<'_>],
+    list_default: impl Fn(&str) -> Option<&'static str>,
+) -> Result<ConfigChanges, ServiceError> {
     let mut changes = ConfigChanges::new();
     for config in configs {
-        insert_once(&mut changes, config, changed_value(None, config)?)?;
+        let present = || {
+            let default = list_default(config.name)?;
+            Some(set.get(config.name).map_or(default, String::as_str).to_owned())
+        };
+        insert_once(&mut changes, config, changed_value(config, present)?)?;
     }
     Ok(changes)
 }
@@ -76,10 +96,10 @@ fn insert_once(
     }
 }
 
-/// The new value of a config; `None` for the default. Only topics have lists that can be changed.
+/// The new value of a config; `None` for the default. `present_list` returns its value if it is a list.
 fn changed_value(
-    topic: Option<&TopicInfo>,
     change: &ConfigEdit<'_>,
+    present_list: impl FnOnce() -> Option<String>,
 ) -> Result<Option<String>, ServiceError> {
     let name = change.name;
     if change.kind == EditKind::DELETE {
@@ -92,9 +112,7 @@ fn changed_value(
     if change.kind == EditKind::SET {
         return Ok(Some(given.to_owned()));
     }
-    let config = topic_configs::find(name);
-    let config = config.filter(|config| matches!(config.value_type, ConfigType::ListOf(_)));
-    let Some((config, topic)) = config.zip(topic) else {
+    let Some(present) = present_list() else {
         let message = format!("{name} is not a list: its value can only be set or deleted");
         return Err(ServiceError::new(Kind::InvalidConfig, message));
     };
@@ -105,11 +123,7 @@ fn changed_value(
         );
         return Err(ServiceError::new(Kind::InvalidConfig, message));
     }
-    let present = match name {
-        REPLICAS => Some(ChosenReplicas::of(topic).as_config(&[].into())),
-        _ => topic.configs.get(name).cloned(),
-    };
-    let mut words: Vec<&str> = words_of(present.as_deref().unwrap_or(config.default)).collect();
+    let mut words: Vec<&str> = words_of(&present).collect();
     match change.kind {
         EditKind::APPEND => {
             let mut known: BTreeSet<&str> = words.iter().copied().collect();
@@ -168,7 +182,7 @@ mod tests {
         let (name, configs) = (TopicName::new("t").unwrap(), [(LIST.to_owned(), "a,b".to_owned())]);
         let topic = TopicInfo::new(TopicId(1), name, 1, 1, configs.into());
         let change = ConfigEdit { name: LIST, kind, value: Some(value) };
-        changed_value(Some(&topic), &change)
+        changed_value(&change, || list_of_topic(&topic, LIST))
     }
 
     #[test]

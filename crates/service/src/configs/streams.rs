@@ -13,12 +13,12 @@ use ottla_groups::configs::{
 use ottla_groups::streams::{STREAMS_ASSIGNOR, StreamsGroupOptions};
 
 use super::values::{
-    DescribedConfig, INT, LIST, LONG, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_GROUP, STRING,
+    BOOLEAN, DescribedConfig, INT, LIST, LONG, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_GROUP, STRING,
 };
 
 const ASSIGNOR_NAME: &str = "streams.assignor.name";
 
-/// The most tags over which a group spreads its tasks, as in the clients. Each assignment compares all of them.
+/// The most tags that a group asks of its members, as in the clients.
 const RACK_AWARE_TAGS_MAX: usize = 5;
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -37,6 +37,7 @@ enum StreamsValues {
     Int(fn(&GroupOptions) -> RangeInclusive<i64>),
     /// Any that is not negative.
     Long,
+    Flag,
     Tags,
     Assignor,
 }
@@ -62,6 +63,13 @@ const CONFIGS: &[StreamsConfig] = &[
         inherited: |_| STREAMS_ASSIGNOR.to_owned(),
         values: StreamsValues::Assignor,
         documentation: "The assignor of tasks.",
+    },
+    StreamsConfig {
+        name: "streams.assignor.offload.enable",
+        name_of_brokers: "group.streams.assignor.offload.enable",
+        inherited: |_| true.to_string(),
+        values: StreamsValues::Flag,
+        documentation: "Stored for tools; it has no effect here.",
     },
     StreamsConfig {
         name: STREAMS_HEARTBEAT_INTERVAL,
@@ -98,7 +106,7 @@ const CONFIGS: &[StreamsConfig] = &[
         name_of_brokers: "group.streams.rack.aware.assignment.tags",
         inherited: |options| options.rack_aware_tags.join(","),
         values: StreamsValues::Tags,
-        documentation: "The keys of the client tags over which standby tasks are spread.",
+        documentation: "The keys of the client tags that members should send. They move no task.",
     },
     StreamsConfig {
         name: STREAMS_SESSION_TIMEOUT,
@@ -149,6 +157,7 @@ pub(super) fn describe(
             value_type: match config.values {
                 StreamsValues::Int(_) => INT,
                 StreamsValues::Long => LONG,
+                StreamsValues::Flag => BOOLEAN,
                 StreamsValues::Tags => LIST,
                 StreamsValues::Assignor => STRING,
             },
@@ -165,6 +174,8 @@ pub(super) fn check(options: &GroupOptions, set: &BTreeMap<String, String>) -> R
         match values {
             StreamsValues::Int(bounds) => check_number(name, value, bounds(options))?,
             StreamsValues::Long => check_number(name, value, 0..=i64::MAX)?,
+            StreamsValues::Flag if value.to_ascii_lowercase().parse::<bool>().is_ok() => {}
+            StreamsValues::Flag => return Err(format!("{name} must be true or false.")),
             StreamsValues::Tags => check_tags(value)?,
             StreamsValues::Assignor if value == STREAMS_ASSIGNOR => {}
             StreamsValues::Assignor => {
@@ -224,6 +235,7 @@ mod tests {
     #[test]
     fn a_value_out_of_bounds_is_refused_with_its_config() {
         assert_eq!(check_one(STREAMS_RECOVERY_LAG, "4294967296"), Ok(()));
+        assert_eq!(check_one("streams.assignor.offload.enable", "False"), Ok(()));
         assert_eq!(check_one(STREAMS_RACK_AWARE_TAGS, "zone, rack"), Ok(()));
         for (name, value) in [
             (STREAMS_SESSION_TIMEOUT, "44999"),
@@ -239,6 +251,7 @@ mod tests {
             (STREAMS_RACK_AWARE_TAGS, "zone,,rack"),
             (STREAMS_RACK_AWARE_TAGS, "a,b,c,d,e,f"),
             (ASSIGNOR_NAME, "range"),
+            ("streams.assignor.offload.enable", "yes"),
         ] {
             assert!(check_one(name, value).unwrap_err().contains(name), "{name}={value}");
         }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{
-    self, GROWTH_MAX, GrowthPolicy, LINGER, POLICIES_FROM, REPLICAS, REPLICAS_DECLARED,
-    SCHEMA_VALIDATION, STORAGE_CLASS, SchemaValidation, StoragePolicy, TAG, TAG_PREFIX,
-    TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
+    self, DECOMPRESSED_MAX, GROWTH_MAX, GrowthPolicy, LINGER, POLICIES_FROM, REPLICAS,
+    REPLICAS_DECLARED, SCHEMA_VALIDATION, STORAGE_CLASS, SchemaValidation, StoragePolicy, TAG,
+    TAG_PREFIX, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ClusterTopic, MirrorConfigs, retry};
@@ -153,7 +153,8 @@ async fn check_policies(
     let growth = GrowthPolicy::of(configs).map(|_| GROWTH_MAX);
     let storage = StoragePolicy::of(configs).map(|_| STORAGE_CLASS);
     let tag = topic_configs::tags(configs).next().map(|_| TAG.name);
-    match growth.or(storage).or(tag) {
+    let limit = settings.decompressed_bytes_max.map(|_| DECOMPRESSED_MAX);
+    match growth.or(storage).or(tag).or(limit) {
         Some(name) if !has_level(context, POLICIES_FROM).await? => Err(refuse(format!(
             "{name} needs feature level {}: run `ottla cluster upgrade finalize`",
             POLICIES_FROM.0
@@ -249,6 +250,8 @@ pub fn name_of_brokers(name: &'static str) -> Option<&'static str> {
         | "remote.storage.enable" => None,
         "local.retention.bytes" => Some("log.local.retention.bytes"),
         "local.retention.ms" => Some("log.local.retention.ms"),
+        "remote.copy.lag.bytes" => Some("log.remote.copy.lag.bytes"),
+        "remote.copy.lag.ms" => Some("log.remote.copy.lag.ms"),
         _ => {
             let default = TopicDefaults::NAMES.iter().find(|(_, of_topics)| *of_topics == name);
             Some(default.map_or(name, |(of_brokers, _)| *of_brokers))

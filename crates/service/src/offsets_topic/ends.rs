@@ -34,6 +34,8 @@ struct EndQueries {
     begun: u64,
     /// The partitions whose oldest records the next query reads.
     wanted: BTreeSet<PartitionIndex>,
+    /// The highest start of each partition that a look-up has shown.
+    shown_starts: BTreeMap<PartitionIndex, Offset>,
     last: Option<FoundEnds>,
 }
 
@@ -84,10 +86,18 @@ impl OffsetsTopicEnds {
         for _ in 0..OFFSETS_TOPIC_PARTITIONS {
             self.state.lock().wanted.insert(partition);
             if let Some(start) = self.current().await?.starts.get(&partition) {
+                let mut state = self.state.lock();
+                let shown = state.shown_starts.entry(partition).or_insert(*start);
+                *shown = (*shown).max(*start);
                 return Ok(*start);
             }
         }
         Err(CallError::Unavailable("the oldest offset is not loaded yet".to_owned()))
+    }
+
+    /// The start that a look-up has last shown; 0 before the first. The present one would cost a scan.
+    pub fn shown_start(&self, partition: PartitionIndex) -> Offset {
+        self.state.lock().shown_starts.get(&partition).copied().unwrap_or(Offset(0))
     }
 
     /// The topic now.

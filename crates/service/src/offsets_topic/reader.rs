@@ -96,7 +96,9 @@ impl OffsetsTopicReader {
                 Ok((end, records)) => {
                     // The poll may be older than an end that this client has seen.
                     let shown = self.ends.shown_since(one.partition.index, poll.began);
-                    let bounds = bounds_up_to(end.max(shown).max(one.offset));
+                    let log_start = self.ends.shown_start(one.partition.index);
+                    let end = end.max(shown).max(one.offset).max(log_start);
+                    let bounds = PartitionBounds { log_start, ..bounds_up_to(end) };
                     FetchedPartition { bounds, records, error: None }
                 }
                 Err(error) => FetchedPartition {

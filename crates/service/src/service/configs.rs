@@ -13,7 +13,7 @@ use ottla_control_api::{
     ConfigsRefusal, ControlPlane, OpError, ShareConfigs, TopicCommands as _, retry,
 };
 use ottla_format::command::ChangeTopicConfigs;
-use ottla_groups::configs::StoredConfigs;
+use ottla_groups::configs::{STREAMS_RACK_AWARE_TAGS, StoredConfigs};
 use ottla_model::{AclResource, ResourceType, TopicName};
 use tokio::time::Instant;
 
@@ -63,6 +63,16 @@ impl ConfigResource<'_> {
     /// Changes with the same key follow each other. All resources but topics and groups are one record of the state.
     fn change_key(&self) -> Option<&str> {
         matches!(self.kind, ResourceKind::TOPIC | ResourceKind::GROUP).then_some(self.name)
+    }
+
+    /// The default of a config that is a list, of a resource other than a topic.
+    fn list_default(&self, config: &str) -> Option<&'static str> {
+        match self.kind {
+            ResourceKind::BROKER => broker::list_default(config),
+            ResourceKind::CLIENT_METRICS if client_metrics::is_list(config) => Some(""),
+            ResourceKind::GROUP if config == STREAMS_RACK_AWARE_TAGS => Some(""),
+            _ => None,
+        }
     }
 
     fn authorize(&self, access: Access<'_>, operation: AclOperation) -> Result<(), ServiceError> {
@@ -290,9 +300,11 @@ impl Service {
             }
             resource.authorize(resolver.access, operation)?;
             if resource.kind != ResourceKind::TOPIC {
-                let compute = |set: Vec<String>| match others {
-                    OtherConfigs::Kept => edits::other_changes(configs),
-                    OtherConfigs::Reset => edits::replacement(set, configs),
+                let compute = |set: &BTreeMap<String, String>| match others {
+                    OtherConfigs::Kept => {
+                        edits::other_changes(set, configs, |name| resource.list_default(name))
+                    }
+                    OtherConfigs::Reset => edits::replacement(set.keys().cloned(), configs),
                 };
                 return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
@@ -325,14 +337,14 @@ impl Service {
     }
 
     /// Changes configs that the caller may change, of a resource other than a topic. `compute` makes the change from
-    /// the names of the configs that are set.
+    /// the configs that are set.
     async fn alter_entity(
         &self,
         caller: &Caller,
         action: &'static str,
         resource: ConfigResource<'_>,
         validate_only: bool,
-        compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
+        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<ConfigChanges, ServiceError>,
     ) -> Result<(), ServiceError> {
         if resource.kind == ResourceKind::GROUP {
             let id = group_of(&self.access(caller).scope(), resource.name)?;
@@ -341,7 +353,7 @@ impl Service {
         let entity = NamedEntity::of(resource)?;
         let control = self.control_for(caller);
         let before = entity.set(&self.context).await?;
-        let changes = compute(before.keys().cloned().collect())?;
+        let changes = compute(&before)?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
         entity.change(&self.context, &control, changes.clone(), true).await?;
         if validate_only {

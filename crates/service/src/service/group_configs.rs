@@ -51,20 +51,19 @@ impl Service {
         Ok(StoredConfigs { entities, tables: Some(tables) })
     }
 
-    /// Changes configs of a group that the caller may configure. `compute` makes the change from the names of those
-    /// that are set.
+    /// Changes configs of a group that the caller may configure. `compute` makes the change from those that are set.
     pub(super) async fn alter_group(
         &self,
         caller: &Caller,
         action: &'static str,
         id: GroupId,
         validate_only: bool,
-        compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
+        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<ConfigChanges, ServiceError>,
     ) -> Result<(), ServiceError> {
         let stored = self.current_configs().await?;
         let set = stored.of_group(&id);
         let before = set.own.cloned().unwrap_or_default();
-        let changes = compute(before.keys().cloned().collect())?;
+        let changes = compute(&before)?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
         let mut changes = group::checked(&self.context, set, changes).await?;
         let resolver = self.resolver(caller);

@@ -1,4 +1,4 @@
-//! The records of a batch, as far as rules need them: offset, time, and the presence of a key.
+//! The records of a batch, as far as rules need them: offset, time, length, and the presence of a key.
 //!
 //! The iterator follows every length in a record and skips keys, values and headers. So its memory
 //! is that of the decompressor, and it decompresses no further than its caller iterates.
@@ -34,6 +34,8 @@ pub struct RecordHead {
     pub timestamp_delta: i64,
     /// Whether it has a key, which may be empty.
     pub has_key: bool,
+    /// Its length, without the field that has it.
+    pub bytes: usize,
 }
 
 /// An invalid sequence of records.
@@ -122,6 +124,7 @@ fn record_length(bytes: &mut impl ByteSource) -> Result<usize, RecordFailure> {
 
 /// Reads the fields of a record, which must fill it.
 fn fields(record: &mut impl ByteSource) -> Result<RecordHead, RecordFailure> {
+    let bytes = record.left();
     let _attributes = record.byte()?;
     let timestamp_delta = varlong(record)?;
     let offset_delta = varint(record)?;
@@ -131,7 +134,7 @@ fn fields(record: &mut impl ByteSource) -> Result<RecordHead, RecordFailure> {
     if offset_delta < 0 || record.left() > 0 {
         return Err(RecordFailure::Malformed);
     }
-    Ok(RecordHead { offset_delta, timestamp_delta, has_key })
+    Ok(RecordHead { offset_delta, timestamp_delta, has_key, bytes })
 }
 
 fn skip_headers(record: &mut impl ByteSource) -> Result<(), RecordFailure> {

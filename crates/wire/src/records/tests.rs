@@ -34,12 +34,13 @@ fn records_have_offset_time_and_key() {
     let parts =
         [record(0, 0, None), record(-5, 1, Some(b"")), record(i64::MAX, 300, Some(&[1; 200]))];
     let heads: Vec<RecordHead> = records(&parts.concat()[..]).map(Result::unwrap).collect();
-    let head = |offset_delta, timestamp_delta, has_key| RecordHead {
+    let head = |offset_delta, timestamp_delta, has_key, bytes| RecordHead {
         offset_delta,
         timestamp_delta,
         has_key,
+        bytes,
     };
-    assert_eq!(heads, [head(0, 0, false), head(1, -5, true), head(300, i64::MAX, true)]);
+    assert_eq!(heads, [head(0, 0, false, 7), head(1, -5, true, 7), head(300, i64::MAX, true, 218)]);
 }
 
 /// Returns its bytes a few at a time.

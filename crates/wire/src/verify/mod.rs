@@ -36,6 +36,8 @@ pub struct RecordRules {
     pub keys_required: bool,
     /// The limits of timestamps; `None` if the topic replaces them.
     pub timestamps: Option<TimestampLimits>,
+    /// The longest record in a compressed batch; `None` without a limit.
+    pub decompressed_bytes_max: Option<usize>,
     /// The largest number of refused records in an error; at least one is in it.
     pub refused_max: usize,
 }
@@ -53,7 +55,12 @@ pub struct TimestampLimits {
 
 impl RecordRules {
     /// Accepts every record.
-    pub const NONE: Self = Self { keys_required: false, timestamps: None, refused_max: 1 };
+    pub const NONE: Self = Self {
+        keys_required: false,
+        timestamps: None,
+        decompressed_bytes_max: None,
+        refused_max: 1,
+    };
 }
 
 impl TimestampLimits {
@@ -200,11 +207,12 @@ impl ReceivedBatch {
         rules: &RecordRules,
     ) -> Result<TimestampMs, BatchError> {
         let claimed = self.header.record_count;
+        let bytes_max = rules.decompressed_bytes_max.filter(|_| self.codec != Compression::None);
         let mut found = 0;
         let mut largest = TimestampMs::NONE;
         let mut refused = Vec::new();
         for record in records(plain) {
-            let RecordHead { offset_delta, timestamp_delta, has_key } =
+            let RecordHead { offset_delta, timestamp_delta, has_key, bytes } =
                 record.map_err(batch_error)?;
             if found == claimed {
                 return Err(BatchError::WrongCount { claimed, found: found.saturating_add(1) });
@@ -217,7 +225,9 @@ impl ReceivedBatch {
             };
             let timestamp = TimestampMs(timestamp);
             largest = largest.max(timestamp);
-            if let Some(reason) = rules.refusal(has_key, timestamp)
+            let exceeded = bytes_max.filter(|max| bytes > *max);
+            let too_large = exceeded.map(|max| RefusedReason::TooLarge { bytes, max });
+            if let Some(reason) = too_large.or_else(|| rules.refusal(has_key, timestamp))
                 && refused.len() < rules.refused_max.max(1)
             {
                 refused.push(RefusedRecord { record: found, reason });

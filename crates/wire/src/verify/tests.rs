@@ -10,7 +10,7 @@ use crate::packing::{CODECS, compress};
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
 /// Accepts every record.
-const ANY: RecordRules = RecordRules { keys_required: false, timestamps: None, refused_max: 10 };
+const ANY: RecordRules = RecordRules { refused_max: 10, ..RecordRules::NONE };
 
 fn verified(bytes: &[u8]) -> Result<VerifiedBatch, BatchError> {
     by(&ANY, bytes)

@@ -20,7 +20,7 @@ pub use page::reference_page;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_control_api::topic_configs::TopicDefaults;
+use ottla_control_api::topic_configs::{DECOMPRESSED_MAX, POLICIES_FROM, TopicDefaults};
 use ottla_control_api::{
     ClusterTopic, ControlPlane, InlineConfigs, MergeConfigs, ShareConfigs, ShareNumber,
 };
@@ -35,7 +35,8 @@ use super::entity::{change_entity, set_configs};
 use super::share::check_session;
 use super::topic::has_level;
 use super::values::{
-    ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
+    ConfigChanges, DescribedConfig, INT, LIST, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER,
+    SOURCE_DEFAULT,
 };
 use crate::context::Context;
 use crate::options::BrokerOptions;
@@ -119,6 +120,18 @@ fn find(name: &str) -> Option<&'static BrokerConfig> {
     BROKER_CONFIGS.iter().find(|config| config.name == name)
 }
 
+/// The words of a list that was never set; `None` for a config that is no list.
+pub fn list_default(name: &str) -> Option<&'static str> {
+    let config = find(accepted::of_listener(name).unwrap_or(name))?;
+    let default = match config.origin {
+        ConfigOrigin::Accepted(default) | ConfigOrigin::Live(default) => default,
+        ConfigOrigin::TopicDefault(config) => config.default,
+        // Its change is refused later, with the remedy.
+        _ => "",
+    };
+    (config.value_type == LIST).then_some(default)
+}
+
 /// Changes configs of one broker, or of all with an empty name.
 pub async fn change(
     context: &Context,
@@ -141,10 +154,14 @@ pub async fn change(
     if changes.keys().any(|config| TopicDefaults::config(config).is_some()) {
         check_level(context).await?;
     }
-    let switches =
-        [(InlineConfigs::ENABLE, INLINE_FROM), (ClusterTopic::EVENTS_ENABLE, ClusterTopic::LEVEL)];
+    let switches = [
+        (InlineConfigs::ENABLE, INLINE_FROM),
+        (ClusterTopic::EVENTS_ENABLE, ClusterTopic::LEVEL),
+        (DECOMPRESSED_MAX, POLICIES_FROM),
+    ];
     for (switch, level) in switches {
-        let turns_on = changes.get(switch).and_then(Option::as_deref) == Some("true");
+        let value = changes.get(switch).and_then(Option::as_deref);
+        let turns_on = value.is_some_and(|value| value != "false");
         if turns_on && !has_level(context, level).await? {
             let message = format!(
                 "{switch} needs feature level {}: run `ottla cluster upgrade finalize`",

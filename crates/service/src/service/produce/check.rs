@@ -213,13 +213,14 @@ fn unchecked_batches(received: &[ReceivedTopic], now: TimestampMs) -> Vec<Unchec
 fn record_rules(settings: &TopicSettings, now: TimestampMs, refused_max: usize) -> RecordRules {
     let limits = TimestampLimits {
         now,
-        before_max_ms: settings.timestamp_before_max_ms,
-        after_max_ms: settings.timestamp_after_max_ms,
+        before_max_ms: settings.timestamp_window.before_max_ms,
+        after_max_ms: settings.timestamp_window.after_max_ms,
     };
     let has_producers_time = settings.timestamp_type == TimestampType::CreateTime;
     RecordRules {
         keys_required: settings.keys_required,
         timestamps: has_producers_time.then_some(limits),
+        decompressed_bytes_max: settings.decompressed_bytes_max,
         refused_max,
     }
 }
@@ -285,7 +286,9 @@ fn check_headers(
             let class = inline.class_of(topic.name.as_str(), settings);
             let validates = settings.schema_validation != SchemaValidation::None && !terms.is_own;
             let validated = validates.then(|| topic.clone());
-            let settings = *settings;
+            // As for the length of a batch, a dead letter may exceed the limit.
+            let decompressed_bytes_max = settings.decompressed_bytes_max.filter(|_| !terms.is_own);
+            let settings = TopicSettings { decompressed_bytes_max, ..*settings };
             Ok(ReceivedPartition { partition, settings, class, batch, transaction, validated })
         };
         let partitions = named.partitions.into_iter();
