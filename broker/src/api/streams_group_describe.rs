@@ -1,7 +1,8 @@
 //! StreamsGroupDescribe (key 89), versions 0–1: the state, the topology and the members of Streams groups (KIP-1071).
 //!
 //! Only a group's coordinator answers. A group of another kind is GROUP_ID_NOT_FOUND. A group with a topic that the
-//! client may not describe is TOPIC_AUTHORIZATION_FAILED.
+//! client may not describe is TOPIC_AUTHORIZATION_FAILED. Unlike in Kafka, a group that is not ready has the reason as
+//! its message, without an error code.
 //!
 //! - 1: the assignor (KIP-1357); the description of the topology (KIP-1331), which is always "not stored"
 //!
@@ -11,7 +12,9 @@ use std::sync::Arc;
 
 use ottla_groups::streams::assignor::TaskRoles;
 use ottla_groups::streams::topology::{InternalTopic, Subtopology};
-use ottla_groups::streams::{DescribedStreamsMember, STREAMS_ASSIGNOR, StreamsGroupDescription};
+use ottla_groups::streams::{
+    DescribedStreamsMember, STREAMS_ASSIGNOR, StreamsGroupDescription, StreamsGroupState,
+};
 use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, Service, ServiceError};
 use ottla_storage::budget::Reservation;
@@ -93,10 +96,12 @@ impl ErrorCodes for StreamsGroupDescribeResponse {
 }
 
 fn describe(description: &StreamsGroupDescription) -> WireStreamsGroup {
-    let StreamsGroupDescription { state, epoch, topology, members, .. } = description;
+    let StreamsGroupDescription { state, epoch, topology, status, members } = description;
+    let reason = status.as_ref().filter(|_| *state == StreamsGroupState::NotReady);
     // Java's admin client fails on a null, also in a group that is not ready.
     let subtopologies = Some(topology.subtopologies.iter().map(subtopology).collect());
     WireStreamsGroup {
+        error_message: reason.map(|reason| kafka_text(&reason.detail)),
         group_state: kafka_text(state.name()),
         group_epoch: *epoch,
         assignment_epoch: *epoch,

@@ -97,7 +97,7 @@ async fn respond(
     let group = ClientName(text(&request.group_id));
     if let Err(message) = check(&request) {
         // A denial comes first.
-        groups.authorize_streams_member(group).await?;
+        groups.authorize_streams_member(group, request.topology.map(topology).as_ref()).await?;
         return Err(ServiceError::new(Kind::InvalidRequest, message));
     }
     let member_id = kafka_text(&request.member_id);

@@ -32,7 +32,7 @@ async fn handle(
     request: UpdateRequest,
 ) -> UpdateResponse {
     let group = ClientName(text(&request.group_id));
-    let allowed = service.groups(caller).authorize_streams_member(group).await;
+    let allowed = service.groups(caller).authorize_streams_member(group, None).await;
     let unsupported =
         ServiceError::fixed(Kind::Unsupported, "The broker stores no descriptions of topologies.");
     UpdateResponse::refusal(request, version, &allowed.err().unwrap_or(unsupported))

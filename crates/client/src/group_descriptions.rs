@@ -144,7 +144,7 @@ fn classic(coordinator: i32, group: describe_groups_response::DescribedGroup) ->
         coordinator,
         group_protocol: CLASSIC.to_owned(),
     };
-    GroupWithMembers { row, members: members.collect(), topology: None }
+    GroupWithMembers { row, members: members.collect(), topology: None, not_ready_reason: None }
 }
 
 fn consumer(
@@ -171,7 +171,7 @@ fn consumer(
         coordinator,
         group_protocol: CONSUMER.to_owned(),
     };
-    GroupWithMembers { row, members: members.collect(), topology: None }
+    GroupWithMembers { row, members: members.collect(), topology: None, not_ready_reason: None }
 }
 
 /// The partitions in a `ConsumerProtocolAssignment`, which every version begins with. A client wrote these bytes, so no

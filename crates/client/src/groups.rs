@@ -80,6 +80,8 @@ pub struct GroupWithMembers {
     pub members: Vec<DescribedMember>,
     /// Only of a streams group.
     pub topology: Option<Vec<SubtopologyTopics>>,
+    /// The reason why a streams group runs no task. Kafka's brokers do not tell it.
+    pub not_ready_reason: Option<String>,
 }
 
 /// The groups of one coordinator, by its id and address.

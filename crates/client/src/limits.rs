@@ -160,3 +160,6 @@ pub const NAMESPACE_PAUSE: Duration = Duration::from_millis(250);
 
 /// The wait for the deletion of a namespace: a little longer than a node works on it.
 pub const NAMESPACE_DELETION_WITHIN: Duration = Duration::from_secs(125);
+
+/// The search for the streams groups that read a topic. It is for a warning, so a frozen broker must not delay a command.
+pub const STREAMS_GROUPS_SEARCH_MAX: Duration = Duration::from_secs(5);

@@ -130,5 +130,5 @@ pub(super) fn shared(coordinator: i32, group: DescribedGroup) -> GroupWithMember
         coordinator,
         group_protocol: SHARE.to_owned(),
     };
-    GroupWithMembers { row, members: members.collect(), topology: None }
+    GroupWithMembers { row, members: members.collect(), topology: None, not_ready_reason: None }
 }

@@ -9,11 +9,13 @@ use ottla_wire::messages::{
     WireDescribedSubtopology, WireInternalTopic, WireStreamsGroup, WireStreamsMember, WireTaskIds,
 };
 use serde::Serialize;
+use tokio::time::timeout;
 
 use crate::cluster::ClusterClient;
 use crate::failure::Failure;
-use crate::groups::{DescribedMember, GroupRow, GroupWithMembers};
+use crate::groups::{DescribedMember, GroupRow, GroupWithMembers, describe_groups, list_groups};
 use crate::kafka::topic_name;
+use crate::limits::STREAMS_GROUPS_SEARCH_MAX;
 use crate::topics::{METADATA_VERSION, UNKNOWN_TOPIC};
 
 /// The type and the protocol of streams groups.
@@ -67,6 +69,30 @@ impl SubtopologyTopics {
     fn inputs(&self) -> impl Iterator<Item = &String> {
         self.source_topics.iter().chain(&self.repartition_source_topics)
     }
+
+    /// Whether it has internal topics whose partitions follow those of this input.
+    fn depends_on_partitions_of(&self, topic: &str) -> bool {
+        let mut internal = self.changelog_topics.iter().chain(&self.repartition_sink_topics);
+        internal.next().is_some() && self.inputs().any(|input| input == topic)
+    }
+}
+
+/// The streams groups that more partitions of a topic can stop, as far as the user sees them and brokers answer in time.
+/// The client may be left in the middle of a request.
+pub async fn groups_depending_on(client: &mut ClusterClient, topic: &str) -> Vec<String> {
+    let mut described = BTreeMap::new();
+    let search = async {
+        let listed = list_groups(client).await?.into_iter();
+        let of_streams = listed.filter(|row| row.group_protocol == STREAMS);
+        let names: Vec<String> = of_streams.map(|row| row.group).collect();
+        describe_groups(client, &names, &mut described).await
+    };
+    // The result is only a warning.
+    let _ = timeout(STREAMS_GROUPS_SEARCH_MAX, search).await;
+    described.retain(|_, group| {
+        group.topology.iter().flatten().any(|part| part.depends_on_partitions_of(topic))
+    });
+    described.into_keys().collect()
 }
 
 /// The inputs and changelogs of a topology that do not exist.
@@ -98,7 +124,8 @@ pub(super) fn streams(coordinator: i32, group: WireStreamsGroup) -> GroupWithMem
         coordinator,
         group_protocol: STREAMS.to_owned(),
     };
-    GroupWithMembers { row, members, topology: Some(topology) }
+    let not_ready_reason = group.error_message.as_ref().map(ToString::to_string);
+    GroupWithMembers { row, members, topology: Some(topology), not_ready_reason }
 }
 
 /// A member's partitions are the inputs of its active tasks.

@@ -112,7 +112,7 @@ impl GroupCoordinator {
         Ok((listed.collect(), memory))
     }
 
-    async fn list_page(
+    pub(super) async fn list_page(
         &self,
         after: Option<GroupId>,
         deadline: Instant,

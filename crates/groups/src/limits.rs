@@ -161,6 +161,13 @@ pub const REGEX_BYTES_MAX: usize = crate::name_pattern::EXPRESSION_BYTES_MAX;
 /// Partitions from which a group computes its assignment off the serving threads. So many take some milliseconds.
 pub const LARGE_ASSIGNMENT_PARTITIONS: usize = 4_096;
 
+/// Members from which a Streams group is large, whatever its tasks. Each write has all of them.
+pub const LARGE_GROUP_MEMBERS: usize = 128;
+
+/// The least time between two assignments of a large Streams group, as in Kafka. A deploy of many instances would
+/// otherwise cost one for each.
+pub const LARGE_ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Different regular expressions in one group. Each is matched with the names of all topics after a
 /// change of any; members of one application have the same.
 pub const REGEXES_PER_GROUP_MAX: usize = 16;

@@ -197,7 +197,7 @@ impl GroupCoordinator {
         }
     }
 
-    fn parts(&self, group: &GroupId) -> GroupParts {
+    pub(super) fn parts(&self, group: &GroupId) -> GroupParts {
         GroupParts {
             configs: self.configs.clone(),
             id: group.clone(),

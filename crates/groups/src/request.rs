@@ -252,7 +252,10 @@ impl GroupRequest {
         if kind == GroupKind::Share { Self::Share(Box::new(self)) } else { self }
     }
 
-    /// The response of a group of another kind, with Kafka's errors.
+    /// The response of a group of another kind, or of none, with Kafka's errors.
+    ///
+    /// Unlike in Kafka, a running member is unknown: a restore or a deletion has removed its group, and its client would
+    /// stop at `GroupNotFound`. It joins again, and only that can be refused for good.
     pub(super) fn wrong_kind(self) -> GroupResponse {
         use GroupError::{GroupNotFound, InconsistentProtocol, UnknownMember};
         match self {
@@ -265,17 +268,22 @@ impl GroupRequest {
             Self::SyncGroup(_) => GroupResponse::SyncGroup(Err(UnknownMember)),
             Self::Heartbeat(_) => GroupResponse::Heartbeat(Err(UnknownMember)),
             Self::LeaveGroup(_) => GroupResponse::LeaveGroup(Err(UnknownMember)),
-            Self::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(GroupNotFound)),
-            Self::ConsumerLeave(_) | Self::StreamsLeave(_) => {
-                GroupResponse::ConsumerLeave(Err(GroupNotFound))
+            Self::ConsumerHeartbeat(heartbeat) if heartbeat.member.epoch > 0 => {
+                GroupResponse::ConsumerHeartbeat(Err(UnknownMember))
             }
+            Self::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(GroupNotFound)),
+            Self::ConsumerLeave(_) => GroupResponse::ConsumerLeave(Err(GroupNotFound)),
             Self::CheckConsumer(_) => GroupResponse::CheckConsumer(Err(GroupNotFound)),
             Self::OffsetCommit(_) => GroupResponse::OffsetCommit(Err(GroupNotFound)),
             Self::Describe => GroupResponse::Describe(Err(GroupNotFound)),
             Self::DescribeConsumers => GroupResponse::DescribeConsumers(Err(GroupNotFound)),
             Self::Delete(_) => GroupResponse::Delete(Err(GroupNotFound)),
             Self::Share(request) => request.wrong_kind(),
-            Self::StreamsHeartbeat(_) => GroupResponse::StreamsHeartbeat(Err(GroupNotFound)),
+            Self::StreamsHeartbeat(heartbeat) if heartbeat.joins() => {
+                GroupResponse::StreamsHeartbeat(Err(GroupNotFound))
+            }
+            Self::StreamsHeartbeat(_) => GroupResponse::StreamsHeartbeat(Err(UnknownMember)),
+            Self::StreamsLeave(_) => GroupResponse::ConsumerLeave(Err(UnknownMember)),
             Self::DescribeStreams => GroupResponse::DescribeStreams(Err(GroupNotFound)),
         }
     }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use ottla_control_api::topic_configs::{GROWTH_MOVES_KEYS, GrowthPolicy};
 use ottla_control_api::view::TopicInfo;
 use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
-use ottla_model::TopicId;
+use ottla_model::{GroupId, TopicId};
 use ottla_service::{KeyPosition, Service, ServiceError};
 use tokio::time::Instant;
 
@@ -64,6 +64,8 @@ struct GrowingTopic {
     load: LoadWindow,
     /// The topic counts as keyed while it has this batch, which a later sample could miss.
     key: Option<KeyPosition>,
+    /// The Streams group that the last growth would have stopped.
+    streams_group: Option<GroupId>,
     /// The reason why it does not grow, while its load asks for that. Each is logged once.
     obstacle: Option<String>,
 }
@@ -148,9 +150,13 @@ impl GrowthJob {
         for info in service.growth().topics() {
             let topic = match earlier.remove(&info.id) {
                 Some(known) => GrowingTopic { info, ..known },
-                None => {
-                    GrowingTopic { info, load: LoadWindow::default(), key: None, obstacle: None }
-                }
+                None => GrowingTopic {
+                    info,
+                    load: LoadWindow::default(),
+                    key: None,
+                    streams_group: None,
+                    obstacle: None,
+                },
             };
             self.topics.insert(topic.info.id, topic);
         }
@@ -171,6 +177,8 @@ impl GrowingTopic {
         } else if total <= self.info.partitions {
             "its namespace or the cluster is at its limit of partitions: raise it, or delete topics"
                 .to_owned()
+        } else if let Some(obstacle) = self.obstacle_of_streams(service, total).await {
+            obstacle
         } else if policy.may_move_keys {
             return Some(total);
         } else {
@@ -182,6 +190,19 @@ impl GrowingTopic {
         };
         self.report(obstacle);
         None
+    }
+
+    /// The consent to moved keys does not cover an application that stops.
+    async fn obstacle_of_streams(&mut self, service: &Service, total: i32) -> Option<String> {
+        let suspect = self.streams_group.as_ref();
+        match service.growth().streams_group_stopped_by(self.info.id, total, suspect).await {
+            Ok(found) => self.streams_group = found,
+            Err(error) => return Some(format!("the streams groups cannot be read: {error}")),
+        }
+        let group = self.streams_group.as_ref()?;
+        Some(format!(
+            "streams group {group} would stop, because its other topics keep their partitions"
+        ))
     }
 
     async fn has_keys(&mut self, service: &Service) -> Result<bool, ServiceError> {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kafka_protocol::ResponseError;
-use ottla_env::delay;
+use ottla_env::{Clock, delay};
+use ottla_test_kit::batch::of_values;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::wait::{SOON, Wait};
@@ -89,6 +90,7 @@ async fn a_streams_group_shows_its_topology_and_tasks_and_is_reset_and_deleted()
     let mut member = CountingMember::join(&node).await?;
     let text = operator.ask("group describe counter").await?;
     ensure!(text.contains("NotReady") && text.contains("topics exist: counts, words;"), "{text}");
+    ensure!(text.contains("Source topics words are missing."), "{text}");
     let unready = page(&node).await?;
     let reason = unready["streams"]["notReadyReason"].as_str().unwrap_or_default();
     ensure!(unready["state"] == "NotReady" && reason.contains("words"), "{unready:#}");
@@ -133,6 +135,43 @@ async fn a_streams_group_shows_its_topology_and_tasks_and_is_reset_and_deleted()
     ensure!(lag["items"][1]["topic"] == "words" && lag["items"][1]["committed"] == 0, "{lag:#}");
     operator.ask("group delete counter --yes").await?;
     operator.run("group describe counter", b"", 4).await?;
+    drop(node);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn load_grows_no_source_of_a_streams_group_and_an_operator_is_warned() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("daily-streams-growth")?;
+    let node = Ottla::start_new(&scratch).await?;
+    let bootstrap = node.bootstrap();
+    let operator = Operator { bootstrap: bootstrap.clone() };
+    let eager = [
+        ("ottla.partitions.max", "2"),
+        ("ottla.partitions.target.records.per.second", "1"),
+        ("ottla.partitions.window.ms", "4000"),
+        ("ottla.partitions.move.keys", "true"),
+    ];
+    topic::create_with(&bootstrap, "words", 1, &eager).await?;
+    let mut member = CountingMember::join(&node).await?;
+    let wait = Wait::new("the refusal of the growth", 3 * SOON);
+    while !node.output().contains("streams group counter would stop") {
+        member.beat().await?;
+        let batch = of_values(&[b"word".as_slice(); 20], Clock::system().now().0);
+        topic::produce_one(&bootstrap, &topic::produce_request("words", 0, batch)).await?;
+        wait.pause().await?;
+    }
+    for change in ["add-partitions words --total 2 --dry-run", "alter words --partitions 2"] {
+        let (_, errors) = operator.run(&format!("topic {change}"), b"", 0).await?;
+        ensure!(errors.contains("streams group counter can stop"), "{errors}");
+    }
+    member.beat().await?;
+    let reason = "counts has 1 partitions, and the topology needs 2";
+    for command in ["group describe counter", "group describe counter -o json"] {
+        let text = operator.ask(command).await?;
+        ensure!(text.contains("NotReady") && text.contains(reason), "{text}");
+    }
     drop(node);
     scratch.done();
     Ok(())

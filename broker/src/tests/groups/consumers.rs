@@ -131,7 +131,7 @@ async fn invalid_heartbeats_are_refused_as_by_kafka() {
             Kafka::InvalidRegularExpression,
             joining("a").with_subscribed_topic_regex(Some(text("("))),
         ),
-        (Kafka::GroupIdNotFound, joining("a").with_member_epoch(1)),
+        (Kafka::UnknownMemberId, joining("a").with_member_epoch(1)),
     ];
     for (error, request) in cases {
         let refused = call(&groups, 1, request.clone()).await;

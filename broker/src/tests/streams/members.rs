@@ -178,7 +178,7 @@ async fn a_cluster_that_is_not_finalized_names_the_command() {
     let world = World::at_feature_level(14).await;
     let member = caller();
     let groups = world.broker.service().groups(&member);
-    let refused = groups.authorize_streams_member("app".into()).await.unwrap_err();
+    let refused = groups.authorize_streams_member("app".into(), None).await.unwrap_err();
     assert!(refused.message().contains("upgrade finalize"), "{refused}");
     let described = groups.describe_streams(vec!["app".into()]).await.0;
     assert_eq!(described, [Err(GroupError::Unsupported)]);

@@ -1,5 +1,6 @@
 //! Streams groups, as their members and Kafka's tools see them. The group is `app`, and its source topic `in`.
 
+mod crossings;
 mod internal_topics;
 mod members;
 mod rights;

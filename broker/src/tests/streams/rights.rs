@@ -62,6 +62,29 @@ async fn a_join_and_a_description_need_the_group_and_every_topic() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_denial_of_a_topic_precedes_every_fault_but_an_invalid_name() {
+    let _network = TestNetwork::default().enter();
+    let (world, mut alice) = guarded().await;
+    allow(&world, Read, Group, "app").await;
+    let changed = |change: fn(&mut WireSubtopology)| {
+        let mut topology = topology();
+        change(&mut topology.subtopologies[1]);
+        join(topology)
+    };
+    for faulty in [
+        StreamsGroupHeartbeatRequest { rebalance_timeout_ms: -1, ..join(topology()) },
+        StreamsGroupHeartbeatRequest { member_epoch: 3, ..join(topology()) },
+        changed(|count| count.source_topic_regex.push(text("a.*"))),
+        changed(|count| count.state_changelog_topics[0].partitions = 2),
+    ] {
+        let refused = alice.call(1, &faulty).await;
+        assert_eq!(refused.error_code, Kafka::TopicAuthorizationFailed.code(), "{faulty:?}");
+    }
+    let refused = alice.call(1, &changed(|count| count.source_topics.push(text("a b")))).await;
+    assert_eq!(refused.error_code, Kafka::StreamsInvalidTopology.code());
+}
+
+#[tokio::test(start_paused = true)]
 async fn internal_topics_need_the_right_to_create_and_are_tried_again_after_a_pause() {
     let _network = TestNetwork::default().enter();
     let (world, mut alice) = guarded().await;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
 
-use super::topology::{ConfiguredTopology, StreamsTask, StreamsTopology, Subtopology};
+use super::topology::{
+    ConfiguredTopology, StreamsTask, StreamsTopology, Subtopology, TopologyStatus,
+};
 use crate::budget::Charge;
 use crate::topic_catalog::GroupTopics;
 
@@ -27,7 +29,9 @@ pub(super) struct StreamsApplication {
     pub shutdown_by: Option<Arc<str>>,
     /// By subtopology id.
     inputs: BTreeMap<Arc<str>, Vec<SubtopologyInput>>,
-    /// The revision of the topics behind `configured` and `inputs`.
+    /// The id of the subtopology that reads each topic.
+    readers: BTreeMap<TopicId, Arc<str>>,
+    /// The revision of the topics behind `configured`, `inputs` and `readers`.
     revision: Option<u64>,
     _charge: Option<Charge>,
 }
@@ -39,23 +43,34 @@ impl StreamsApplication {
     }
 
     /// Derives the tasks from the present topics. Returns whether they or their topics have changed.
+    ///
+    /// A topic is read once, under any name: two tasks would overwrite each other's offsets. So the inputs of all tasks
+    /// are also no more than the partitions of the cluster.
     pub fn follow_topics(&mut self, topics: &GroupTopics) -> bool {
         let revision = Some(topics.catalog.revision());
         if std::mem::replace(&mut self.revision, revision) == revision {
             return false;
         }
-        let configured = self.topology.configure(&|name| Some(topics.topic(name)?.partitions));
-        let input = |name: &Arc<str>| {
-            let topic = topics.topic(name)?;
-            Some(SubtopologyInput {
-                name: name.clone(),
-                id: topic.id,
-                partitions: topic.partitions,
-            })
-        };
-        let inputs_of =
-            |part: &Subtopology| (part.id.clone(), part.input_topics().filter_map(input).collect());
-        let inputs = self.topology.subtopologies.iter().map(inputs_of).collect();
+        let mut configured = self.topology.configure(&|name| Some(topics.topic(name)?.partitions));
+        let mut inputs: BTreeMap<Arc<str>, Vec<SubtopologyInput>> = BTreeMap::new();
+        let mut names = BTreeMap::new();
+        self.readers.clear();
+        for part in &self.topology.subtopologies {
+            for name in part.input_topics() {
+                let Some(topic) = topics.topic(name) else { continue };
+                if let Some(first) = names.insert(topic.id, name) {
+                    configured = TopologyStatus::of_topic_read_twice(first, name).into();
+                    continue;
+                }
+                self.readers.insert(topic.id, part.id.clone());
+                let input = SubtopologyInput {
+                    name: name.clone(),
+                    id: topic.id,
+                    partitions: topic.partitions,
+                };
+                inputs.entry(part.id.clone()).or_default().push(input);
+            }
+        }
         let is_changed = configured != self.configured || inputs != self.inputs;
         self.configured = configured;
         self.inputs = inputs;
@@ -71,6 +86,12 @@ impl StreamsApplication {
     pub fn inputs_of(&self, task: &StreamsTask) -> impl Iterator<Item = &SubtopologyInput> {
         let topics = self.inputs.get(&task.subtopology).into_iter().flatten();
         topics.filter(|topic| task.partition < topic.partitions)
+    }
+
+    /// The task that reads a partition.
+    pub fn task_of(&self, partition: PartitionId) -> Option<StreamsTask> {
+        let subtopology = self.readers.get(&partition.topic)?.clone();
+        Some(StreamsTask { subtopology, partition: partition.index.0 })
     }
 
     /// The partitions that these tasks read.

@@ -8,7 +8,7 @@ use super::members::StreamsMember;
 use super::tasks::all_tasks;
 use super::{assignor, sizes};
 use crate::budget::NO_CLIENT;
-use crate::limits::LARGE_ASSIGNMENT_PARTITIONS;
+use crate::limits::{LARGE_ASSIGNMENT_INTERVAL, LARGE_ASSIGNMENT_PARTITIONS, LARGE_GROUP_MEMBERS};
 
 impl StreamsGroup {
     /// Makes the next [`StreamsGroup::assign`] compute the targets.
@@ -17,18 +17,40 @@ impl StreamsGroup {
     }
 
     /// Computes the targets if members, tasks or options have changed. The epoch moves if a target changes.
-    pub(super) fn assign(&mut self) {
+    ///
+    /// A large group collects the changes of its members for [`LARGE_ASSIGNMENT_INTERVAL`] after each computation.
+    pub(super) fn assign(&mut self, now: Instant) {
         if self.application.follow_topics(&self.parts.catalog) {
             // The stored members name the partitions of their tasks.
             self.changes.add();
+            self.endpoints = None;
+            self.assignment.computed_at = None;
             self.invalidate_targets();
         }
-        let options = &self.options.assignor;
-        let is_current = self.assignment.computed_with.as_ref() == Some(options);
+        self.assignment.postponed_until = None;
+        let is_current = self.assignment.computed_with.as_ref() == Some(&self.options.assignor);
         if is_current || self.assignment.delay_end.is_some() {
             return;
         }
+        match self.assignment.computed_at.map(|at| at + LARGE_ASSIGNMENT_INTERVAL) {
+            Some(next) if now < next && self.is_large() => {
+                self.assignment.postponed_until = Some(next);
+                self.wake_by(next);
+            }
+            _ => self.compute_targets(now),
+        }
+    }
+
+    /// Whether the group has too many members or tasks for a step of all members after each change of one.
+    pub(super) fn is_large(&self) -> bool {
+        self.member_count() >= LARGE_GROUP_MEMBERS
+            || self.assignment.tasks >= LARGE_ASSIGNMENT_PARTITIONS
+    }
+
+    fn compute_targets(&mut self, now: Instant) {
+        let options = &self.options.assignor;
         self.assignment.computed_with = Some(options.clone());
+        self.assignment.computed_at = Some(now);
         let members: Vec<_> = self.members.roster.iter().map(StreamsMember::for_assignor).collect();
         let targets = assignor::assign(&self.application.configured.tasks, &members, options);
         let mut is_changed = false;

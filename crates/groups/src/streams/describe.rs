@@ -15,7 +15,7 @@ pub enum StreamsGroupState {
     Empty,
     /// A topic of the topology is missing or has the wrong number of partitions.
     NotReady,
-    /// The group waits for more members before its first assignment.
+    /// The group waits for more members before its next assignment.
     Assigning,
     /// Members are moving to their targets.
     Reconciling,

@@ -41,10 +41,10 @@ pub(super) struct EndpointInformation {
 }
 
 impl StreamsGroup {
-    /// The present information. It is computed once per change of the group.
+    /// The present information. It is computed once per change of members, their tasks or topics.
     pub(super) fn endpoint_information(&mut self) -> EndpointInformation {
-        if let Some((change, information)) = &self.endpoints
-            && *change == self.changes.last()
+        if let Some((revision, information)) = &self.endpoints
+            && *revision == self.members.revision
         {
             return information.clone();
         }
@@ -53,7 +53,7 @@ impl StreamsGroup {
         entries.iter().for_each(|entry| entry.put(&mut bytes));
         let epoch = (crc32c_of(&bytes) >> 1).cast_signed();
         let information = EndpointInformation { epoch, entries };
-        self.endpoints = Some((self.changes.last(), information.clone()));
+        self.endpoints = Some((self.members.revision, information.clone()));
         information
     }
 

@@ -33,7 +33,7 @@ pub struct StreamsGroup {
     pub(super) assignment: AssignmentStatus,
     /// Whether all members had their targets after the change of this number. To compute it takes a look at every task.
     reconciled: Option<(u64, bool)>,
-    /// The endpoint information after the change of this number.
+    /// The endpoint information at this revision of the members.
     pub(super) endpoints: Option<(u64, EndpointInformation)>,
     /// Not later than the first timer.
     pub(super) wake_at: Option<Instant>,
@@ -48,6 +48,10 @@ pub(super) struct AssignmentStatus {
     pub computed_with: Option<AssignorOptions>,
     /// The end of the initial rebalance delay, while it lasts.
     pub delay_end: Option<Instant>,
+    /// The time of the last computation, unless the topics have changed since.
+    pub computed_at: Option<Instant>,
+    /// The time of the next one, while a large group waits for it.
+    pub postponed_until: Option<Instant>,
     /// The number of tasks in all targets.
     pub tasks: usize,
     /// Their memory.
@@ -85,7 +89,7 @@ impl StreamsGroup {
     ) -> Vec<GroupAction> {
         match request {
             GroupRequest::StreamsHeartbeat(heartbeat) => self.heartbeat(now, id, *heartbeat),
-            GroupRequest::StreamsLeave(leave) => self.leave(id, &leave),
+            GroupRequest::StreamsLeave(leave) => self.leave(now, id, &leave),
             GroupRequest::CheckConsumer(member) => {
                 self.respond(id, GroupResponse::CheckConsumer(self.check_reader(&member)));
             }
@@ -125,7 +129,7 @@ impl StreamsGroup {
             StreamsGroupState::Empty
         } else if !self.application.is_ready() {
             StreamsGroupState::NotReady
-        } else if self.assignment.delay_end.is_some() {
+        } else if self.assignment.delay_end.or(self.assignment.postponed_until).is_some() {
             StreamsGroupState::Assigning
         } else if self.reconciled.is_some_and(|(_, is_reconciled)| is_reconciled) {
             StreamsGroupState::Stable
@@ -172,12 +176,22 @@ impl StreamsGroup {
         }
     }
 
+    /// Whether a member has nothing to do.
+    ///
+    /// In a large group, a member keeps its epoch while it keeps its tasks. Otherwise each new assignment would be
+    /// followed by one write of the whole group for each member.
+    pub(super) fn is_reconciled(&self, member: &StreamsMember) -> bool {
+        let epoch = member.tasks.epoch;
+        let has_valid_epoch = epoch == self.epoch || (self.is_large() && epoch > 0);
+        has_valid_epoch && member.tasks.has_target()
+    }
+
     /// Computes the state after a change.
     pub(super) fn refresh_state(&mut self) {
         let last = self.changes.last();
         if self.reconciled.is_none_or(|(change, _)| change != last) {
-            let has_target = |member: &StreamsMember| member.tasks.is_reconciled(self.epoch);
-            self.reconciled = Some((last, self.members.roster.iter().all(has_target)));
+            let is_reconciled = self.members.roster.iter().all(|member| self.is_reconciled(member));
+            self.reconciled = Some((last, is_reconciled));
         }
     }
 

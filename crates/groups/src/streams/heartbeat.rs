@@ -44,7 +44,7 @@ impl StreamsGroup {
         if heartbeat.requests_shutdown && self.request_shutdown(&heartbeat.member.member_id) {
             self.member_changed(&heartbeat.member.member_id);
         }
-        self.assign();
+        self.assign(now);
         self.advance(now, request, &heartbeat);
     }
 

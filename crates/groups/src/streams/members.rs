@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::assignor::{AssignorMember, TaskOffsets, TaskRoles};
 use super::messages::StreamsProfile;
 use super::tasks::{MemberTasks, TaskHolders};
+use super::topology::StreamsTask;
 use crate::budget::Charge;
 use crate::consumer::AWAY_EPOCH;
 use crate::roster::{Roster, RosterMember};
@@ -90,6 +91,8 @@ pub(super) struct StreamsStep {
 pub(super) struct StreamsMembers {
     pub roster: Roster<StreamsMember>,
     holders: TaskHolders,
+    /// Rises with each change of the members or of their assigned tasks.
+    pub revision: u64,
 }
 
 impl StreamsMembers {
@@ -98,13 +101,20 @@ impl StreamsMembers {
         self.remove(&member.id);
         self.holders.add(&member.profile.process_id, &member.tasks);
         self.roster.insert(member);
+        self.revision += 1;
     }
 
     /// Removes a member. Its tasks are free.
     pub fn remove(&mut self, id: &str) -> Option<StreamsMember> {
         let member = self.roster.remove(id)?;
         self.holders.remove(&member.profile.process_id, &member.tasks);
+        self.revision += 1;
         Some(member)
+    }
+
+    /// Whether any member holds a task as an active one.
+    pub fn is_active(&self, task: &StreamsTask) -> bool {
+        self.holders.is_active(task)
     }
 
     /// Whether a member runs: it is not a static one that is away.
@@ -123,9 +133,7 @@ impl StreamsMembers {
 
     /// Moves a member as far as it can go towards its target of `epoch`. `owned`: the tasks that it reports.
     pub fn reconcile(&mut self, id: &str, epoch: i32, owned: Option<&TaskRoles>) -> StreamsStep {
-        let can_move = |member: &&mut StreamsMember| {
-            !member.tasks.is_reconciled(epoch) && !member.tasks.awaits_revocation(owned)
-        };
+        let can_move = |member: &&mut StreamsMember| !member.tasks.awaits_revocation(owned);
         let Some(member) = self.roster.get_mut(id).filter(can_move) else {
             return StreamsStep::default();
         };
@@ -135,9 +143,8 @@ impl StreamsMembers {
         member.tasks.advance(epoch, owned, process, &self.holders);
         self.holders.add(process, &member.tasks);
         member.revocation_end = None;
-        StreamsStep {
-            is_moved: member.tasks != before,
-            is_reassigned: member.tasks.assigned != before.assigned,
-        }
+        let is_reassigned = member.tasks.assigned != before.assigned;
+        self.revision += u64::from(is_reassigned);
+        StreamsStep { is_moved: member.tasks != before, is_reassigned }
     }
 }

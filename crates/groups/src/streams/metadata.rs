@@ -34,7 +34,7 @@ impl StreamsGroup {
     pub(crate) fn load(mut self, stored: GroupState, now: Instant) -> Self {
         let Some(stored) = stored.metadata else { return self };
         self.epoch = stored.generation;
-        let (topology, shutdown_by) = match decode::<_, Option<Arc<str>>>(&stored.application) {
+        let (topology, shutdown_by) = match decode_application(&stored) {
             Ok(application) => application,
             Err(error) => {
                 warn!(group = %self.parts.id, %error, "cannot decode a topology; members must rejoin");
@@ -122,6 +122,13 @@ impl StreamsGroup {
             assignment: partitions.encode(),
         }
     }
+}
+
+/// The topology of a stored group, and the member that has requested a shutdown.
+pub(super) fn decode_application(
+    stored: &GroupMetadata,
+) -> codec::Result<(StreamsTopology, Option<Arc<str>>)> {
+    decode(&stored.application)
 }
 
 /// `version u8 · first · second`

@@ -21,7 +21,9 @@
 //! # Differences from Kafka
 //!
 //! - A commit under the present epoch is refused if another member holds one of its tasks.
-//! - The epoch moves with the first member and when a target changes. There is no assignment interval.
+//! - The epoch moves with the first member and when a target changes.
+//! - Only a large group has an assignment interval. Its members keep their epochs while they keep their tasks.
+//! - A topology that reads a topic twice is not ready (`application`).
 //! - A group without running members accepts another topology. Kafka 4.4 requires the deletion of the group.
 //! - A task changes its role within a member in one step, so its stores stay open.
 //! - A shutdown request survives a change of the coordinator.
@@ -37,6 +39,7 @@ mod describe;
 mod encoding;
 mod endpoints;
 mod group;
+mod growth;
 mod heartbeat;
 mod members;
 mod messages;

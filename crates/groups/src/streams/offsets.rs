@@ -41,21 +41,15 @@ impl StreamsGroup {
         if member.tasks.is_away() || commit.generation > member.tasks.epoch {
             return false;
         }
-        let active = member.tasks.active_since.iter();
-        let held = active.filter(|(_, since)| **since <= commit.generation);
-        let own = self.application.partitions_of(held.map(|(task, _)| task));
-        let mut others =
-            commit.offsets.keys().filter(|partition| !own.contains(partition)).peekable();
-        if others.peek().is_none() {
-            return true;
-        }
-        if commit.generation < member.tasks.epoch {
-            return false;
-        }
-        // A client may still start a task that was taken back before it had reported it.
-        let active = self.members.roster.iter().flat_map(|member| member.tasks.active_since.keys());
-        let taken = self.application.partitions_of(active);
-        others.all(|partition| !taken.contains(partition))
+        let is_current = commit.generation == member.tasks.epoch;
+        commit.offsets.keys().all(|partition| {
+            let Some(task) = self.application.task_of(*partition) else { return is_current };
+            match member.tasks.active_since.get(&task) {
+                Some(since) => *since <= commit.generation,
+                // A client may still start a task that was taken back before it had reported it.
+                None => is_current && !self.members.is_active(&task),
+            }
+        })
     }
 
     /// Checks that a member that reads offsets knows its epoch. It cannot know one that is not stored yet.

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::group::StreamsGroup;
-use super::members::TASK_OFFSETS_VERSION;
+use super::members::{StreamsStep, TASK_OFFSETS_VERSION};
 use super::messages::{
     StreamsHeartbeat, StreamsProfile, StreamsProgress, StreamsStatus, StreamsStatusKind,
 };
@@ -21,7 +21,10 @@ impl StreamsGroup {
     ) {
         let member_id = &heartbeat.member.member_id;
         let owned = heartbeat.owned.as_ref();
-        let step = self.members.reconcile(member_id, self.epoch, owned);
+        let step = match self.members.roster.get(member_id) {
+            Some(member) if self.is_reconciled(member) => StreamsStep::default(),
+            _ => self.members.reconcile(member_id, self.epoch, owned),
+        };
         if step.is_moved {
             self.member_changed(member_id);
         }

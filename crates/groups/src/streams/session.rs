@@ -16,7 +16,7 @@ use crate::request::{ConsumerLeave, RequestId};
 use crate::response::GroupResponse;
 
 impl StreamsGroup {
-    pub(super) fn leave(&mut self, request: RequestId, leave: &StreamsLeave) {
+    pub(super) fn leave(&mut self, now: Instant, request: RequestId, leave: &StreamsLeave) {
         let ConsumerLeave { member_id, instance_id, returns } = &leave.member;
         if let Err(error) = self.members.roster.identify(member_id, instance_id.as_deref()) {
             return self.respond(request, GroupResponse::ConsumerLeave(Err(error)));
@@ -31,7 +31,7 @@ impl StreamsGroup {
             self.members.remove(member_id);
             self.invalidate_targets();
         }
-        let change = self.continue_with_the_rest();
+        let change = self.continue_with_the_rest(now);
         let left = GroupResponse::ConsumerLeave(Ok(()));
         self.actions.extend(self.changes.respond_after(change, request, left));
     }
@@ -47,14 +47,14 @@ impl StreamsGroup {
     }
 
     /// Adapts the group to the loss of members. Returns the number of that change.
-    fn continue_with_the_rest(&mut self) -> u64 {
+    fn continue_with_the_rest(&mut self, now: Instant) -> u64 {
         if !self.members.has_running() {
             self.application.shutdown_by = None;
         }
         if self.is_empty() {
             self.assignment.delay_end = None;
         }
-        self.assign();
+        self.assign(now);
         self.changes.add()
     }
 
@@ -74,9 +74,9 @@ impl StreamsGroup {
         }
         if !expired.is_empty() {
             self.invalidate_targets();
-            self.continue_with_the_rest();
-        } else if is_delay_over {
-            self.assign();
+            self.continue_with_the_rest(now);
+        } else if is_delay_over || self.assignment.postponed_until.is_some() {
+            self.assign(now);
         }
         self.reset_wake_time();
         self.store_changes();
@@ -86,7 +86,8 @@ impl StreamsGroup {
     /// Sets the time of the first timer.
     pub(super) fn reset_wake_time(&mut self) {
         let timers = self.members.roster.iter().map(StreamsMember::next_timer);
-        self.wake_at = timers.chain(self.assignment.delay_end).min();
+        let waits = [self.assignment.delay_end, self.assignment.postponed_until];
+        self.wake_at = timers.chain(waits.into_iter().flatten()).min();
     }
 
     /// Grants all members a fresh session: this process stood still, and their heartbeats have not been read yet.

@@ -47,9 +47,9 @@ impl MemberTasks {
         self.epoch == AWAY_EPOCH
     }
 
-    /// Whether the member has its target of this epoch.
-    pub fn is_reconciled(&self, epoch: i32) -> bool {
-        self.epoch == epoch && !self.is_revoking() && self.assigned == self.target
+    /// Whether the member holds the tasks of its target, and no others.
+    pub fn has_target(&self) -> bool {
+        !self.is_revoking() && self.assigned == self.target
     }
 
     pub fn is_revoking(&self) -> bool {
@@ -184,7 +184,8 @@ impl TaskHolders {
         }
     }
 
-    fn is_active(&self, task: &StreamsTask) -> bool {
+    /// Whether a member holds the task as an active one.
+    pub fn is_active(&self, task: &StreamsTask) -> bool {
         self.active.contains(task)
     }
 

@@ -63,7 +63,29 @@ pub enum TopologyStatusKind {
     MissingInternalTopics = 3,
 }
 
+impl TopologyStatus {
+    /// A topology reads one topic twice, under these names.
+    pub(crate) fn of_topic_read_twice(first: &str, second: &str) -> Self {
+        incorrectly_partitioned(format!(
+            "The inputs {first} and {second} are the same topic, which has one offset for each \
+             partition. Remove one from the topology."
+        ))
+    }
+}
+
+impl From<TopologyStatus> for ConfiguredTopology {
+    fn from(status: TopologyStatus) -> Self {
+        Self { status: Some(status), ..Self::default() }
+    }
+}
+
 impl ConfiguredTopology {
+    /// Whether partition counts conflict, so that the application stops.
+    pub fn has_conflict(&self) -> bool {
+        let kind = self.status.as_ref().map(|status| status.kind);
+        kind == Some(TopologyStatusKind::IncorrectlyPartitionedTopics)
+    }
+
     /// Whether a task exists.
     pub fn contains(&self, task: &StreamsTask) -> bool {
         let tasks = self.tasks.get(&task.subtopology);
@@ -74,10 +96,7 @@ impl ConfiguredTopology {
 impl StreamsTopology {
     /// Applies a valid topology to the topics that exist. `partitions_of` returns the partition count of such a topic.
     pub fn configure(&self, partitions_of: &dyn Fn(&str) -> Option<i32>) -> ConfiguredTopology {
-        self.try_configure(partitions_of).unwrap_or_else(|status| ConfiguredTopology {
-            status: Some(status),
-            ..ConfiguredTopology::default()
-        })
+        self.try_configure(partitions_of).unwrap_or_else(ConfiguredTopology::from)
     }
 
     fn try_configure(
@@ -107,18 +126,11 @@ impl StreamsTopology {
             }
         }
         check_task_count(&configured.tasks)?;
+        check_internal_counts(&internal, partitions_of)?;
         for topic in internal.into_values() {
             configured.internal_partitions.insert(Arc::clone(&topic.name), topic.partitions);
-            match partitions_of(&topic.name) {
-                None => configured.missing_topics.push(topic),
-                Some(found) if found == topic.partitions => {}
-                Some(found) => {
-                    return Err(incorrectly_partitioned(format!(
-                        "The internal topic {} has {found} partitions, and the topology needs {}. \
-                         Reset the application.",
-                        topic.name, topic.partitions
-                    )));
-                }
+            if partitions_of(&topic.name).is_none() {
+                configured.missing_topics.push(topic);
             }
         }
         if !configured.missing_topics.is_empty() {
@@ -221,6 +233,27 @@ pub(super) fn repartition_counts<'a>(
         }
     }
     counts
+}
+
+/// Checks that the internal topics that exist have the partitions that the topology needs.
+fn check_internal_counts(
+    needed: &BTreeMap<&str, InternalTopic>,
+    partitions_of: PartitionLookup<'_>,
+) -> Result<(), TopologyStatus> {
+    let mut conflicts = needed.values().filter_map(|topic| {
+        let found = partitions_of(&topic.name)?;
+        (found != topic.partitions).then_some((topic, found))
+    });
+    let Some((first, found)) = conflicts.next() else { return Ok(()) };
+    let mut detail = format!(
+        "The internal topic {} has {found} partitions, and the topology needs {}.",
+        first.name, first.partitions
+    );
+    let others: Vec<&str> = conflicts.map(|(topic, _)| &*topic.name).collect();
+    if !others.is_empty() {
+        detail = format!("{detail} The number is also wrong in {}.", summary(others.into_iter()));
+    }
+    Err(incorrectly_partitioned(format!("{detail} Reset the application.")))
 }
 
 fn check_task_count(tasks: &BTreeMap<Arc<str>, SubtopologyTasks>) -> Result<(), TopologyStatus> {

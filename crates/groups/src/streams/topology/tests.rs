@@ -102,7 +102,7 @@ fn a_group_is_ready_once_its_source_and_internal_topics_exist() {
 #[test]
 fn a_source_topic_that_grows_conflicts_with_the_internal_topics() {
     let configured = configure(&word_count(), &[("words", 4), ("re", 3), ("log", 3)]);
-    let detail = "log has 3 partitions, and the topology needs 4";
+    let detail = "log has 3 partitions, and the topology needs 4. The number is also wrong in re.";
     assert_status(&configured, TopologyStatusKind::IncorrectlyPartitionedTopics, detail);
 }
 

@@ -36,7 +36,15 @@ impl StreamsTopology {
                     .to_owned(),
             ));
         }
-        self.check_size().and_then(|()| self.check_parts()).map_err(TopologyError::Invalid)
+        self.check_topics()?;
+        self.check_parts().map_err(TopologyError::Invalid)
+    }
+
+    /// Checks only the number and the names of its topics. Their authorization needs that, and precedes the other checks.
+    pub fn check_topics(&self) -> Result<(), TopologyError> {
+        self.check_size().map_err(TopologyError::Invalid)?;
+        let mut names = self.subtopologies.iter().flat_map(Subtopology::topics);
+        names.try_for_each(|name| check_name(name)).map_err(TopologyError::Invalid)
     }
 
     fn check_size(&self) -> Result<(), String> {
@@ -93,12 +101,6 @@ impl StreamsTopology {
 
 impl Subtopology {
     fn check(&self) -> Result<(), String> {
-        for name in self.topics() {
-            TopicName::new(name).map_err(|error| format!("{name:.249}: {error}"))?;
-            if PROHIBITED_TOPICS.contains(&&**name) {
-                return Err(format!("a topology cannot use Kafka's internal topic {name}"));
-            }
-        }
         if self.input_topics().next().is_none() {
             return Err("it reads no topic".to_owned());
         }
@@ -126,6 +128,14 @@ impl Subtopology {
         }
         Ok(())
     }
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    TopicName::new(name).map_err(|error| format!("{name:.249}: {error}"))?;
+    if PROHIBITED_TOPICS.contains(&name) {
+        return Err(format!("a topology cannot use Kafka's internal topic {name}"));
+    }
+    Ok(())
 }
 
 fn are_in_range<T>(items: &[T], indexes: &[i16]) -> bool {

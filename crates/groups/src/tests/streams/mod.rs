@@ -1,6 +1,7 @@
 //! Streams groups. Their application has one stateful subtopology, which reads the topic `t`.
 
 mod coordinator;
+mod large;
 mod members;
 mod offsets;
 mod random;

@@ -24,6 +24,8 @@ struct GroupHeading<'a> {
     /// Set while the group is not ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing_topics: Option<&'a BTreeSet<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_ready_reason: Option<&'a str>,
 }
 
 /// Prints all groups.
@@ -38,7 +40,7 @@ pub async fn list(NodeArgs { address, output }: &NodeArgs) -> Result<(), Failure
 /// Prints one group with its members.
 pub async fn describe(group: &str, NodeArgs { address, output }: &NodeArgs) -> Result<(), Failure> {
     let mut client = ClusterClient::open(address.broker().await?).await?;
-    let GroupWithMembers { row, members, topology } =
+    let GroupWithMembers { row, members, topology, not_ready_reason } =
         describe_group(&mut client, group).await?.ok_or_else(|| missing_group(group))?;
     let missing = match &topology {
         Some(topology) if row.state == NOT_READY => {
@@ -51,13 +53,14 @@ pub async fn describe(group: &str, NodeArgs { address, output }: &NodeArgs) -> R
             row: &row,
             topology: topology.as_deref(),
             missing_topics: missing.as_ref(),
+            not_ready_reason: not_ready_reason.as_deref(),
         };
         return print_json_with("Member", &members, "group", &heading);
     }
     print_groups(vec![row])?;
     print("\n")?;
     if let Some(missing) = missing {
-        print(&not_ready_text(missing))?;
+        print(&not_ready_text(not_ready_reason.as_deref(), missing))?;
     }
     match topology {
         Some(topology) => print_tasks(topology, members),
@@ -65,14 +68,16 @@ pub async fn describe(group: &str, NodeArgs { address, output }: &NodeArgs) -> R
     }
 }
 
-/// Kafka's description of a group lacks the reason. The brokers report it as a finding.
-fn not_ready_text(missing: BTreeSet<String>) -> String {
-    let topics = Vec::from_iter(missing).join(", ");
-    if topics.is_empty() {
-        return "No task runs, although all topics exist; `ottla doctor` says why.\n\n".to_owned();
+/// The coordinator's reason, and all missing topics. Only the brokers of members know why a creation fails, and report
+/// that as a finding.
+fn not_ready_text(reason: Option<&str>, missing: BTreeSet<String>) -> String {
+    let reason = printable(reason.unwrap_or("Its broker gives no reason."));
+    if missing.is_empty() {
+        return format!("{reason}\nNo task runs.\n\n");
     }
+    let topics = Vec::from_iter(missing).join(", ");
     format!(
-        "No task runs until these topics exist: {}; see `ottla doctor`.\n\n",
+        "{reason}\nNo task runs until these topics exist: {}; see `ottla doctor`.\n\n",
         printable(&topics)
     )
 }

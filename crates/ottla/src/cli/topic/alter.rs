@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::streams_groups::groups_depending_on;
 use ottla_client::topic_changes::{grow_topic, set_topic_configs, without_unit};
 use ottla_client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
 use serde::Serialize;
@@ -166,6 +167,17 @@ pub async fn add_partitions(args: &AddPartitionsArgs) -> Result<(), Failure> {
     alteration.run(&mut client, "add-partitions", name, args.dry_run, args.node.output).await
 }
 
+/// Names the applications that more partitions can stop. It is the last use of the client.
+async fn warn_of_streams_groups(client: &mut ClusterClient, topic: &str) {
+    for group in groups_depending_on(client, topic).await {
+        print_error(&format!(
+            "warning: with more partitions, streams group {} can stop until its application is \
+             reset: its internal topics keep theirs",
+            printable(&group)
+        ));
+    }
+}
+
 /// The wanted values that differ from the topic's own.
 fn altered(
     topic: &str,
@@ -233,6 +245,9 @@ impl TopicAlteration {
             (false, true) => ChangeReport::done(action, name),
         };
         let change = change.confirmed(client).await?;
+        if after > before {
+            warn_of_streams_groups(client, name).await;
+        }
         print_change(change, self, &if is_change { self.table() } else { String::new() }, output)
     }
 

@@ -27,7 +27,8 @@ impl GroupService<'_> {
     ) -> Result<(StreamsProgress, StreamsGroupOptions), ServiceError> {
         let group = self.streams_group(name.clone()).await?;
         if let Some(topology) = &heartbeat.topology {
-            self.check_topology(topology)?;
+            self.admit_topics(topology)?;
+            topology.validate().map_err(refused_topology)?;
         }
         let progress = self.paid_coordinator().streams_heartbeat(&group, heartbeat).await;
         let mut progress = progress.map_err(|error| explained(&name, error))?;
@@ -78,9 +79,14 @@ impl GroupService<'_> {
         left.map_err(|error| explained(&name, error))
     }
 
-    /// Checks that the caller may be a member of a Streams group, and that the cluster has such groups.
-    pub async fn authorize_streams_member(self, name: ClientName) -> Result<(), ServiceError> {
-        self.streams_group(name).await.map(drop)
+    /// Checks that the caller may be a member of a Streams group with this topology, and that the cluster has such groups.
+    pub async fn authorize_streams_member(
+        self,
+        name: ClientName,
+        topology: Option<&StreamsTopology>,
+    ) -> Result<(), ServiceError> {
+        self.streams_group(name).await?;
+        topology.map_or(Ok(()), |topology| self.admit_topics(topology))
     }
 
     async fn streams_group(self, name: ClientName) -> Result<GroupId, ServiceError> {
@@ -100,11 +106,8 @@ impl GroupService<'_> {
         }
     }
 
-    fn check_topology(self, topology: &StreamsTopology) -> Result<(), ServiceError> {
-        topology.validate().map_err(|error| match error {
-            TopologyError::Unsupported(message) => ServiceError::new(Kind::InvalidRequest, message),
-            TopologyError::Invalid(message) => ServiceError::new(Kind::InvalidTopology, message),
-        })?;
+    fn admit_topics(self, topology: &StreamsTopology) -> Result<(), ServiceError> {
+        topology.check_topics().map_err(refused_topology)?;
         Ok(self.authorize_topology(topology).map_err(Kind::Group)?)
     }
 
@@ -115,6 +118,13 @@ impl GroupService<'_> {
             allowed.map_err(|_| GroupError::TopicDenied)?;
         }
         Ok(())
+    }
+}
+
+fn refused_topology(error: TopologyError) -> ServiceError {
+    match error {
+        TopologyError::Unsupported(message) => ServiceError::new(Kind::InvalidRequest, message),
+        TopologyError::Invalid(message) => ServiceError::new(Kind::InvalidTopology, message),
     }
 }
 

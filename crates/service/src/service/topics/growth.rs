@@ -11,7 +11,9 @@ use ottla_control_api::topic_configs::{GROWTH_MOVES_KEYS, GrowthPolicy};
 use ottla_control_api::view::TopicInfo;
 use ottla_env::spawn_blocking;
 use ottla_format::limits::PARTITIONS_MAX;
-use ottla_model::{LEADER_EPOCH, NamespaceName, Offset, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{
+    GroupId, LEADER_EPOCH, NamespaceName, Offset, PartitionId, PartitionIndex, TopicId,
+};
 use ottla_storage::read::{FetchParams, FetchPartition, IsolationLevel, ReadError};
 use ottla_telemetry::FaultKind;
 use ottla_wire::batch::{self, BATCH_HEADER_BYTES};
@@ -143,6 +145,17 @@ impl GrowthService<'_> {
         }
         let left = i32::try_from(left).unwrap_or(i32::MAX);
         topic.partitions.saturating_add(left).min(PARTITIONS_PER_TOPIC_MAX)
+    }
+
+    /// A Streams group that `total` partitions in a topic would stop. `suspect` is the last answer.
+    pub async fn streams_group_stopped_by(
+        self,
+        topic: TopicId,
+        total: i32,
+        suspect: Option<&GroupId>,
+    ) -> Result<Option<GroupId>, ServiceError> {
+        let found = self.0.context.groups.streams_group_stopped_by(topic, total, suspect).await;
+        found.map_err(|error| ServiceError::new(Kind::Group(error), error.to_string()))
     }
 
     /// Looks for a key in a sample of a topic's records: the first and the last ones of its partitions, and those at
