@@ -30,14 +30,17 @@ impl MirrorConfigs {
     pub const FORMER_LINK: &str = "ottla.mirror.former.link";
     /// The last stable offsets at the switch, with commas between them. Not set if they are too many for a config.
     pub const SWITCHED_AT: &str = "ottla.mirror.switched.at";
+    /// The context of the registry into which the link copies the schemas of its records. A dot alone is the default one.
+    pub const SCHEMAS: &str = "ottla.mirror.schemas";
     /// All of them.
-    pub const ALL: [&str; 6] = [
+    pub const ALL: [&str; 7] = [
         Self::LINK,
         Self::SOURCE,
         Self::STOPPED,
         Self::UNCHECKED,
         Self::FORMER_LINK,
         Self::SWITCHED_AT,
+        Self::SCHEMAS,
     ];
 
     /// The offsets of [`Self::SWITCHED_AT`].

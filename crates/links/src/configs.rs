@@ -14,6 +14,7 @@ use ottla_service::MirrorService;
 use crate::error::LinkResult;
 use crate::inventory::MirroredTopic;
 use crate::limits::TOPICS_PER_REQUEST;
+use crate::settings::CheckedLink;
 use crate::source::{SourceCluster, SourceConfigs};
 
 /// They decide which records stay, so a later default of this cluster must not change them.
@@ -43,6 +44,7 @@ pub async fn copy_configs(
     mirrors: &MirrorService,
     topics: &[MirroredTopic],
 ) -> LinkResult<Vec<String>> {
+    let link = Arc::clone(&source.link);
     let mut denied = Vec::new();
     for page in topics.chunks(TOPICS_PER_REQUEST) {
         let names: Vec<Arc<str>> =
@@ -56,7 +58,7 @@ pub async fn copy_configs(
                     "topic {name}: its configs do not follow: the link needs DESCRIBE_CONFIGS on it"
                 ));
             }
-            let changes = followed(mirrors, local.name.as_str(), configs, &local.configs);
+            let changes = followed(mirrors, &link, local.name.as_str(), configs, &local.configs);
             if !changes.is_empty() {
                 mirrors.configure(local, changes).await?;
             }
@@ -68,11 +70,22 @@ pub async fn copy_configs(
 /// The configs that a topic has to set.
 pub fn followed(
     mirrors: &MirrorService,
+    link: &CheckedLink,
     topic: &str,
     source: &SourceConfigs,
     set: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    follow_configs(source, set, |config| mirrors.config_value(topic, set, config)).changes
+    let inherited = |config: &TopicConfig| mirrors.config_value(topic, set, config);
+    let mut changes = follow_configs(source, set, inherited).changes;
+    if link.settings.schema_registry.is_some() {
+        // The context of `SubjectNames`.
+        let name = if link.settings.prefix.is_empty() { "" } else { &*link.name };
+        let context = format!(".{name}");
+        if set.get(MirrorConfigs::SCHEMAS) != Some(&context) {
+            changes.insert(MirrorConfigs::SCHEMAS.to_owned(), context);
+        }
+    }
+    changes
 }
 
 /// Compares the configs that a mirror has `set`. `inherited` has the value of one that is not set.

@@ -7,7 +7,7 @@ use ottla_service::{ServiceError, ServiceErrorKind};
 pub type LinkResult<T> = Result<T, LinkError>;
 
 /// The reason why a group, an ACL or a quota of the source is not copied: it would be that of a namespace here.
-pub const RESERVED_NAME: &str = "names that begin with ~NAME~ are reserved for namespaces";
+pub const RESERVED_NAME: &str = "names that begin with ~ottla~NAME~ are reserved for namespaces";
 
 /// The reaction that an error asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The topics of both sides, and the relation of each one that a link selects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
@@ -82,6 +82,7 @@ impl LinkInventory {
             };
             topics.push((Arc::clone(topic), relation));
         }
+        exclude_aliases(&mut topics, mirrors).await?;
         let orphans = by_name.into_values().filter(|topic| is_mirror_of(topic, &link.name));
         Ok(Self { metadata, topics, orphans: orphans.collect() })
     }
@@ -96,6 +97,29 @@ impl LinkInventory {
         });
         mirrored.collect()
     }
+}
+
+/// An alias takes a name as a topic does.
+async fn exclude_aliases(
+    topics: &mut [(Arc<SourceTopic>, TopicRelation)],
+    mirrors: &MirrorService,
+) -> LinkResult<()> {
+    if !topics.iter().any(|(_, relation)| matches!(relation, TopicRelation::New(_))) {
+        return Ok(());
+    }
+    let (service, caller) = mirrors.unrestricted();
+    let aliases = Box::pin(service.list_aliases(caller)).await?;
+    let taken: BTreeSet<String> = aliases.iter().map(|alias| folded(alias.name.as_str())).collect();
+    for (_, relation) in topics {
+        if let TopicRelation::New(name) = relation
+            && taken.contains(&folded(name.as_str()))
+        {
+            *relation = TopicRelation::Unnamed(format!(
+                "an alias has the name {name} here: exclude the topic, use a prefix, or delete the alias"
+            ));
+        }
+    }
+    Ok(())
 }
 
 impl CheckedLink {

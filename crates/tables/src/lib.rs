@@ -15,6 +15,7 @@
 //! | `writer` | one turn of a table: reads, commits, maintains and reports |
 //! | `rows` | records to rows, without I/O |
 //! | `rejected` | the error table |
+//! | `mirrored` | the schemas of a mirror's records |
 //! | `positions` | the offsets in a table's properties |
 //! | `node` | the parts that the lanes of a node share |
 //! | `listener` | the routes of `iceberg.listen` |
@@ -26,6 +27,7 @@ mod folder;
 mod lane;
 mod limits;
 mod listener;
+mod mirrored;
 mod node;
 mod positions;
 mod rejected;

@@ -29,6 +29,9 @@ pub const MERGE_BYTES: ScaledBound = ScaledBound::new(16 << 20, 96 << 20);
 /// The blocks of objects that the writers of a node share.
 pub const CACHE_BYTES: ScaledBound = ScaledBound::new(16 << 20, 32 << 20);
 
+/// The wait for a schema of a mirror's record. A link copies schemas every ten seconds, and a round takes time.
+pub const MIRRORED_SCHEMA_WAIT: Duration = Duration::from_secs(60);
+
 /// The records of one read.
 pub const FETCH_BYTES: usize = 8 << 20;
 

@@ -115,6 +115,15 @@ impl PendingRecords {
     pub fn partition(&self) -> usize {
         self.partition as usize
     }
+
+    /// Leaves out the batches that begin at an offset or later.
+    pub fn end_at(&mut self, end: Offset) {
+        let base = |bytes: &Bytes| Offset(batch::parse(bytes).expect("it was parsed").base_offset);
+        let kept = self.batches.partition_point(|bytes| base(bytes) < end);
+        if let Some(first) = self.batches.split_off(kept).front() {
+            self.end = base(first);
+        }
+    }
 }
 
 /// The reason why a conversion returns before its last record.

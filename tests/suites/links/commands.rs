@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::security::{ADMIN, PASSWORD, SecurityFiles};
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, ports, process};
+use ottla_tests::{Scratch, ports, process, topic};
 use tokio::process::Command;
 
 use super::{link, two_clusters, until_copied};
@@ -213,6 +213,48 @@ async fn bad_input_changes_nothing_and_names_the_mistake() -> Result<()> {
     east.ask("topic create none").await?;
     ends(&west, "link verify east", 10, "topic none: the link has not created it").await?;
     typed(&west, "link delete east", "east\n", 0, "of that name:\n  orders").await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_name_that_an_alias_has_is_left_out_and_stops_no_promotion() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-aliases")?;
+    let (east, west) = two_clusters(&scratch).await?;
+    topic::create(&east.bootstrap(), "orders", 1).await?;
+    topic::create(&east.bootstrap(), "sales", 1).await?;
+    topic::create(&west.bootstrap(), "own", 1).await?;
+    west.ask("alias create sales own").await?;
+    let plan = link(&west, &format!("plan --source {}", east.bootstrap())).await?.to_string();
+    ensure!(plan.contains("an alias has the name sales") && plan.contains("pipelines"), "{plan}");
+    link(&west, &format!("create east --source {}", east.bootstrap())).await?;
+    until_copied(&west, "east").await?;
+    let promoted = link(&west, "promote east --yes").await?;
+    ensure!(promoted["may_be_missing"].to_string().contains("topic sales"), "{promoted}");
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn apply_gives_no_schema_an_id_that_a_new_link_is_about_to_copy() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("link-apply-schemas")?;
+    let mut east = Ottla::new(&scratch, "east")?.with_http()?;
+    let mut west = Ottla::new(&scratch, "west")?.with_http()?;
+    tokio::try_join!(east.start(), west.start())?;
+    let links = format!(
+        "links: [{{name: east, source: '{}', schemaRegistry: '{}'}}]",
+        east.bootstrap(),
+        east.registry().url()
+    );
+    let both = format!("{links}\nschemas: [{{subject: own, schema: '\"long\"'}}]");
+    let apply = format!("apply -f - --schema-registry {}", west.registry().url());
+    typed(&west, &apply, &both, 1, "link east copies schemas with their ids").await?;
+    typed(&west, &apply, &links, 0, "1 change applied").await?;
+    typed(&west, &apply, &both, 0, "1 change applied").await?;
+    drop((east, west));
     scratch.done();
     Ok(())
 }

@@ -79,3 +79,35 @@ async fn a_mirror_that_is_copied_again_does_not_double_the_rows_of_its_table() -
     scratch.done();
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_table_of_a_mirror_waits_for_the_schemas_that_its_link_copies() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("tables-mirrored-schemas")?;
+    let mut source = Ottla::new(&scratch, "east")?.with_http()?;
+    let mut mirror = Ottla::new(&scratch, "west")?.with_http()?;
+    tokio::try_join!(source.start(), mirror.start())?;
+    let register = async |node: &Ottla, subject: &str, field: &str, kind: &str| {
+        let fields = json!([{"name": field, "type": kind, "default": 0}]);
+        let schema = json!({"type": "record", "name": "Order", "fields": fields}).to_string();
+        let path = format!("/subjects/{subject}/versions");
+        node.registry().post(&path, &json!({"schema": schema})).await?.json(200)
+    };
+    // The id 1 has another schema at each site, and only the source's fits the first record.
+    register(&mirror, "own-value", "age", "double").await?;
+    topic::create(&source.bootstrap(), "orders", 1).await?;
+    enable(&source, "orders", "schema").await?;
+    let flags = format!("--source {} --prefix east.", source.bootstrap());
+    let registry = source.registry();
+    mirror.ask(&format!("link create east {flags} --schema-registry {}", registry.url())).await?;
+    mirror.ask("link status east --wait").await?;
+    let values = ["\0\0\0\0\x01\x02", "\0\0\0\0\x02\x04"];
+    for (field, value) in ["amount", "total"].into_iter().zip(values) {
+        register(&source, "orders-value", field, "long").await?;
+        traffic::write(&source.bootstrap(), "orders", 0, &[value.to_owned()])?;
+    }
+    until_table(&mirror, "east.orders", |report| report["rows"] == 2).await?;
+    drop((source, mirror));
+    scratch.done();
+    Ok(())
+}

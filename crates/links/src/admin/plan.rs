@@ -22,6 +22,10 @@ use crate::source::{EARLIEST, LATEST, SourceCluster, SourceConfigs, SourceGroup,
 /// The bytes of a topic's name that the name of its saved records keeps.
 const SAVED_STEM_BYTES_MAX: usize = 220;
 
+/// The things of an Ottla that Kafka's protocol does not show.
+pub(super) const ONLY_AT_OTTLA: &str = "aliases, cuts, pipelines, other namespaces, and the positions of \
+    ordered appends and steps, whose writers would store their records again";
+
 /// A plan, with all that its reversals need.
 pub struct MadePlan {
     pub plan: LinkPlan,
@@ -54,9 +58,11 @@ pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkRe
         warnings: warnings(&link, &inventory),
     };
     let mut made = MadePlan { plan, reversals: Vec::new() };
+    let mut is_ottla = false;
     for page in inventory.topics.chunks(TOPICS_PER_REQUEST) {
         let names: Vec<Arc<str>> = page.iter().map(|(topic, _)| Arc::clone(&topic.name)).collect();
         let configs = source.configs(&names).await?;
+        is_ottla |= configs.values().any(SourceConfigs::is_of_ottla);
         let led =
             page.iter().flat_map(|(topic, _)| topic.partitions()).filter(|one| one.leader() >= 0);
         let partitions: Vec<_> = led.collect();
@@ -78,6 +84,14 @@ pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkRe
     for reversal in &made.reversals {
         made.plan.topics[reversal.place].surplus =
             surplus(mirrors, &reversal.local, &reversal.common_ends).await?;
+    }
+    made.plan.not_copied.extend(is_ottla.then(|| ONLY_AT_OTTLA.to_owned()));
+    if made.plan.topics.iter().any(|topic| !topic.surplus.is_empty()) {
+        made.plan.warnings.push(
+            "a reversal that moves records gives their topic a new id: its table, its cuts, and the pipelines and \
+             step inputs that read it then fail, and its share groups start anew"
+                .to_owned(),
+        );
     }
     Ok(made)
 }

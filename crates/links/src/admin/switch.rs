@@ -14,6 +14,7 @@ use ottla_format::command::{CopiedGroup, MirrorChange};
 use ottla_model::{AclOperation, Offset, TopicId, printable};
 use ottla_service::{Caller, MirrorService, Service};
 
+use super::plan::ONLY_AT_OTTLA;
 use super::status::MeasuredLag;
 use super::{Links, find, job_of, named_topics};
 use crate::configs::copy_configs;
@@ -329,6 +330,7 @@ fn losses(health: LinkHealth, topics: &[Arc<TopicInfo>], now_ms: i64) -> Vec<Str
         records,
         "parts of the last transactions, because partitions are copied independently".to_owned(),
         "the last commits of groups, whose consumers read those records again".to_owned(),
+        format!("if the source is Ottla: {ONLY_AT_OTTLA}"),
     ];
     let unchecked = topics.iter().filter_map(|topic| pending_check(topic));
     general.into_iter().chain(stopped).chain(unchecked).chain(health.problems).collect()

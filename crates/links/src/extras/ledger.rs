@@ -130,18 +130,28 @@ impl<'a, K: WireValue + Ord, V: WireValue> CopyLedger<'a, K, V> {
     }
 }
 
+/// The attempts to remove a ledger. The last round of its link can fail two of them.
+const FORGET_ATTEMPTS_MAX: usize = 3;
+
 /// Removes the ledger of a deleted link. Its copies stay, as entries of this cluster.
 pub async fn forget_copies(mirrors: &MirrorService, link: &str) -> LinkResult<()> {
     let (service, caller) = mirrors.unrestricted();
     let range = DocumentRange::Prefix(prefix_of(link).into());
-    let documents = service.documents(caller).read(vec![range]).await?;
-    let removals: Vec<LedgerWrite> =
-        documents.into_iter().flatten().map(|document| (document.key, None)).collect();
-    if removals.is_empty() {
-        return Ok(());
+    let mut attempts = 1;
+    loop {
+        let mut transaction = service.documents(caller);
+        let documents = transaction.read(vec![range.clone()]).await?;
+        let removals: Vec<LedgerWrite> =
+            documents.into_iter().flatten().map(|document| (document.key, None)).collect();
+        // A later link of the name continues the ledger. One that writes it after this check makes the commit fail.
+        if removals.is_empty() || !mirrors.links(Some(link)).await?.is_empty() {
+            return Ok(());
+        }
+        match commit(&mut transaction, removals).await {
+            Err(_) if attempts < FORGET_ATTEMPTS_MAX => attempts += 1,
+            outcome => return outcome,
+        }
     }
-    // A transaction without reads cannot conflict.
-    commit(&mut service.documents(caller), removals).await
 }
 
 fn prefix_of(link: &str) -> String {

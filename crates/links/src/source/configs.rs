@@ -29,6 +29,13 @@ pub struct SourceConfigs {
     pub is_denied: bool,
 }
 
+impl SourceConfigs {
+    /// Whether they are those of another Ottla.
+    pub fn is_of_ottla(&self) -> bool {
+        self.values.contains_key(LINGER)
+    }
+}
+
 impl SourceCluster {
     /// The configs of these topics, without those that do not exist any more.
     pub async fn configs(
@@ -38,10 +45,8 @@ impl SourceCluster {
         let mut all = BTreeMap::new();
         for page in topics.chunks(TOPICS_PER_REQUEST) {
             self.add_configs(page, None, &mut all).await?;
-            let is_ottla = page
-                .iter()
-                .filter_map(|name| all.get(&**name))
-                .any(|one| one.values.contains_key(LINGER));
+            let is_ottla =
+                page.iter().filter_map(|name| all.get(&**name)).any(SourceConfigs::is_of_ottla);
             if is_ottla {
                 self.add_configs(page, Some(&MirrorConfigs::ALL), &mut all).await?;
             }

@@ -148,7 +148,8 @@ impl TopicFollower<'_> {
                 self.postponed.insert(key(&topic), None);
                 continue;
             }
-            let mut set = followed(mirrors, name.as_str(), &configs, &BTreeMap::new());
+            let mut set =
+                followed(mirrors, &self.shared.link, name.as_str(), &configs, &BTreeMap::new());
             set.insert(MirrorConfigs::LINK.to_owned(), self.shared.link.name.to_string());
             let identity = source_identity(&inventory.metadata.cluster, topic.id);
             set.insert(MirrorConfigs::SOURCE.to_owned(), identity);

@@ -82,6 +82,8 @@ pub struct LinkChanges {
     pub notes: Vec<String>,
     /// The topics that the declared links are going to create.
     pub pending: BTreeSet<String>,
+    /// A link that begins to copy schemas with their ids into the contexts of the source.
+    pub importer: Option<String>,
 }
 
 /// Reads the secrets in files, and asks nobody.
@@ -213,6 +215,12 @@ impl LinkChanges {
                 )),
                 PlannedAction::Continue | PlannedAction::Skip => {}
             }
+        }
+        let imports = |settings: &LinkSettings| {
+            settings.schema_registry.is_some() && settings.prefix.is_empty()
+        };
+        if imports(&definition.settings) && !old.is_some_and(|old| imports(&old.settings)) {
+            self.importer = Some(name.clone());
         }
         let definition = Box::new(definition.clone());
         let is_new = old.is_none();

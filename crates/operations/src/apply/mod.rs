@@ -102,10 +102,15 @@ async fn checked_plan(
     present.of_links.mirrors.append(&mut link_changes.pending);
     let changed = changed_passwords(client, declared, &present).await?;
     let mut plan = ApplyPlan::new(declared, &present, &changed, prunes);
+    let importer = link_changes.importer.take();
     plan.add_links(link_changes);
     assert_eq!(registry.is_some(), declared.needs_registry(prunes), "schemas need a registry");
     if let Some((registry, schemas)) = registry.zip(declared.schemas.as_ref()) {
-        plan.add_schemas(Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?);
+        let mut schemas = Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?;
+        if let Some(link) = &importer {
+            schemas.yield_to(link);
+        }
+        plan.add_schemas(schemas);
     }
     let ApplyPlan { steps, mut errors, notes, .. } = plan;
     for note in notes {

@@ -111,20 +111,21 @@ impl RegistryCall<'_> {
     }
 }
 
-/// The schema that a record of a namespace names, for a job without a broker. An id is one of the default context.
+/// The schema that a record of a namespace names, for a job without a broker. An id is one of this context.
 ///
 /// # Errors
 /// `UnknownSchema` or `InvalidSchema` if no retry helps.
 pub async fn schema_of_record(
     documents: DocumentTransaction<'_>,
     namespace: NamespaceName,
+    context: &str,
     key: SchemaKey,
 ) -> RegistryResult<Schema> {
     let keys = RegistryKeys { scope: RegistryScope::of(namespace) };
     let transaction = &mut RegistryTransaction { documents, keys: &keys, share: None };
     let (place, name) = match key {
         SchemaKey::Id(id) => {
-            (Some(SchemaPlace { context: SubjectName::default(), id }), id.to_string())
+            (Some(SchemaPlace { context: SubjectName::of_context(context)?, id }), id.to_string())
         }
         SchemaKey::Guid(guid) => {
             let guid = Uuid::from_bytes(guid);

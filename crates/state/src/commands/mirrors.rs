@@ -6,6 +6,7 @@
 //!
 //! A reversal never moves an offset back under the same topic id (I-ONE, I-FWD). It deletes the topic, and divides its extents
 //! between two new ones. The extent that holds a common end goes to the saved records, and the link copies its first part again.
+//! The aliases and the offsets of consumer groups pass to the common part.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,13 +15,13 @@ use ottla_control_api::topic_configs::GrowthPolicy;
 use ottla_control_api::view::{Change, TopicInfo};
 use ottla_control_api::{COPIED_OFFSET_EPOCH, MirrorConfigs, MirrorPosition};
 use ottla_format::command::{
-    AppendCopies, CommittedOffset, CopiedGroup, Fenced, GroupKind, MirrorChange, MirrorRefusal,
-    TopicReversal, check_topic_configs,
+    AliasEntry, AppendCopies, CommittedOffset, CopiedGroup, Fenced, GroupKind, MirrorChange,
+    MirrorRefusal, SecurityEntry, TopicReversal, check_topic_configs,
 };
 use ottla_format::state::{ExtentEntry, ObjectEntry, ObjectStatus};
 use ottla_model::{
-    ObjectId, ObjectName, Offset, PartitionId, ProducerEpoch, ProducerIdAndEpoch, TimestampMs,
-    TopicId,
+    GroupNumber, ObjectId, ObjectName, Offset, PartitionId, ProducerEpoch, ProducerIdAndEpoch,
+    TimestampMs, TopicId,
 };
 
 use super::partitions::{entry, refer};
@@ -246,8 +247,43 @@ impl State {
         let open: Vec<_> = open.map(|range| range.transaction).collect();
         self.abort_transactions(&open, changes);
         changes.forget_partitions_of(reversal.topic);
+        let aliases = self.aliases_after(reversal);
+        let groups = self.offsets_after(reversal);
         self.divide(mirrored, reversal, changes);
+        for alias in aliases {
+            // A namespace that is being deleted refuses it, and needs it no more.
+            _ = self.put_entry(SecurityEntry::Alias(Arc::new(alias)), changes);
+        }
+        self.copy_offsets(link, &groups);
         Ok(())
+    }
+
+    /// The aliases of a topic, for its common part. Each gets a new id, as the topic does.
+    fn aliases_after(&self, reversal: &TopicReversal) -> Vec<AliasEntry> {
+        let names = self.security.aliases_of(reversal.topic);
+        let aliases = names.iter().filter_map(|name| self.security.colliding_alias(name));
+        let moved = aliases.map(|alias| AliasEntry {
+            name: alias.name.clone(),
+            id: TopicId(alias.id.0 ^ reversal.topic.0 ^ reversal.new_id.0),
+            topic: reversal.new_id,
+        });
+        moved.collect()
+    }
+
+    /// The offsets in a topic, for its common part. The source lacks those of the groups that exist only here.
+    fn offsets_after(&self, reversal: &TopicReversal) -> Vec<CopiedGroup> {
+        let all = (reversal.topic, GroupNumber(0))..=(reversal.topic, GroupNumber(u64::MAX));
+        let mut groups = Vec::new();
+        for (_, number) in self.groups.by_topic.range(all) {
+            let group = &self.groups.by_number[number];
+            let offsets = group.partitions_of(reversal.topic).map(|id| {
+                let committed = &group.offsets[&id].committed;
+                let common = PartitionId { topic: reversal.new_id, ..id };
+                (common, (committed.offset, Arc::clone(&committed.metadata)))
+            });
+            groups.push(CopiedGroup { group: group.entry.id.clone(), offsets: offsets.collect() });
+        }
+        groups
     }
 
     /// Replaces a topic by its common part and its saved records. Its objects keep their references.

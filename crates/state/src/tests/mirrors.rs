@@ -160,6 +160,36 @@ fn a_reversal_without_surplus_keeps_the_topic() {
 }
 
 #[test]
+fn a_reversal_keeps_aliases_and_the_offsets_of_groups_up_to_the_common_end() {
+    for (committed, kept) in [(4, 4), (18, 10)] {
+        let mut link = Linked::new();
+        link.append((MIRROR, 0), 0..=9, 0, &[]).unwrap();
+        link.append((MIRROR, 10), 10..=19, 0, &[]).unwrap();
+        link.switch(group_at(committed));
+        let name = NamespaceName::new("red").unwrap();
+        let red = NamespaceEntry { name, id: 7, is_deleting: false, limits: Default::default() };
+        let mut entries = vec![SecurityEntry::Namespace(red.into())];
+        let aliases = [("near", 100), ("~ottla~red~feed", 200)].map(|(name, id)| AliasEntry {
+            name: TopicName::stored(name).unwrap(),
+            id: TopicId(id),
+            topic: MIRROR.topic,
+        });
+        entries.extend(aliases.clone().map(|alias| SecurityEntry::Alias(alias.into())));
+        let changes = entries.into_iter().map(SecurityChange::Put).collect();
+        link.fixture.apply(CommandBody::ChangeSecurity(changes));
+
+        link.reverse(10);
+        let state = &link.fixture.state;
+        for before in aliases {
+            let after = state.security.colliding_alias(&before.name).unwrap();
+            assert_eq!(after.topic, TopicId(3));
+            assert_ne!(after.id, before.id, "an id never names other records");
+        }
+        assert_eq!(state.group_offsets(&"g".into(), None)[&partition(3, 0)].offset, Offset(kept));
+    }
+}
+
+#[test]
 fn the_uncommitted_objects_of_a_deleted_link_are_orphans() {
     let mut link = Linked::new();
     let name = ObjectName::merged(link.job, MERGE_NONCE, JobOutput(0), Attempt(0));

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::{OpenTables, TableTurn, read_record};
 use crate::limits::{BUFFER_BYTES, ERROR_FILES_MAX, FETCH_BYTES, TURN_TIME};
+use crate::mirrored::{SchemaContext, SchemaWait};
 use crate::positions::TablePositions;
 use crate::rejected::ListedErrors;
 use crate::rows::{PendingRecords, RowConverter, RowsPause};
@@ -46,13 +47,28 @@ struct UploadedFiles {
     errors: Vec<DataFile>,
 }
 
+/// The look-up of the commit's schemas.
+struct SchemaSearch<'a> {
+    context: SchemaContext<'a>,
+    wait: &'a mut SchemaWait,
+    ends: &'a [Offset],
+    /// Whether a record waits for its schema, which ends the commit.
+    is_waiting: bool,
+}
+
 impl TableAppend<'_> {
-    pub async fn run(&self, tables: &mut OpenTables) -> IcebergResult<AppendedRows> {
+    pub async fn run(
+        &self,
+        tables: &mut OpenTables,
+        wait: &mut SchemaWait,
+    ) -> IcebergResult<AppendedRows> {
         let mut positions = TablePositions::of(&tables.rows, self.topic)?;
         let partitions = positions.offsets.len().max(self.topic.partitions as usize);
         positions.offsets.resize(partitions, Offset::ZERO);
         let before = positions.clone();
-        let ends = self.ends(&positions).await?;
+        let context = SchemaContext::of(self.topic, &positions.offsets);
+        let ends = self.ends(&positions, &context).await?;
+        let mut search = SchemaSearch { context, wait, ends: &ends, is_waiting: false };
         let terms = PartitionTerm::parse_list(text(&self.topic.configs, TABLE_PARTITIONING));
         let batch = tables.rows.begin(&terms.map_err(IcebergError::invalid)?);
         let bytes_max = BUFFER_BYTES.at(self.turn.node.parts.memory);
@@ -66,6 +82,9 @@ impl TableAppend<'_> {
             let behind = (first..partitions).chain(0..first);
             let behind: Vec<usize> =
                 behind.filter(|at| positions.offsets[*at] < ends[*at]).collect();
+            if search.is_waiting {
+                break false;
+            }
             if behind.is_empty()
                 || Instant::now() >= deadline
                 || files.errors.len() >= ERROR_FILES_MAX
@@ -75,7 +94,7 @@ impl TableAppend<'_> {
             for pending in self.read(&behind, &mut positions).await? {
                 let index = pending.partition();
                 (converter, positions.offsets[index]) =
-                    self.convert(converter, pending, tables, &mut files).await?;
+                    self.convert(converter, pending, &mut search, tables, &mut files).await?;
                 first = (index + 1) % partitions;
             }
         };
@@ -95,8 +114,12 @@ impl TableAppend<'_> {
         Ok(AppendedRows { positions, has_backlog, problems })
     }
 
-    /// The last stable offset of each partition.
-    async fn ends(&self, positions: &TablePositions) -> IcebergResult<Vec<Offset>> {
+    /// The last stable offset of each partition, or the earlier end of the context.
+    async fn ends(
+        &self,
+        positions: &TablePositions,
+        context: &SchemaContext<'_>,
+    ) -> IcebergResult<Vec<Offset>> {
         let mut ends = Vec::new();
         let all = self.turn.node.bounds(self.topic.id).await?;
         if all.len() < positions.offsets.len() {
@@ -112,7 +135,7 @@ impl TableAppend<'_> {
                     bounds.high_watermark
                 )));
             }
-            ends.push(bounds.last_stable);
+            ends.push(context.end(index).unwrap_or(bounds.last_stable).min(bounds.last_stable));
         }
         Ok(ends)
     }
@@ -171,9 +194,14 @@ impl TableAppend<'_> {
         &self,
         mut converter: Box<RowConverter>,
         mut pending: PendingRecords,
+        search: &mut SchemaSearch<'_>,
         tables: &mut OpenTables,
         files: &mut UploadedFiles,
     ) -> IcebergResult<(Box<RowConverter>, Offset)> {
+        let partition = pending.partition();
+        if let Some(end) = search.context.end(partition) {
+            pending.end_at(end);
+        }
         loop {
             let convert = move || (converter.convert(&mut pending), converter, pending);
             let result;
@@ -184,17 +212,25 @@ impl TableAppend<'_> {
                 Ok(()) => return Ok((converter, pending.next)),
                 Err(RowsPause::Full) => converter = self.upload(converter, tables, files).await?,
                 Err(RowsPause::NeedsSchema(key)) => {
-                    converter.add_schema(key, self.schema(key).await?)
+                    let schema = self.schema(search.context.name, key).await?;
+                    if schema.is_err()
+                        && search.context.is_copied
+                        && search.wait.delays(partition, pending.next, search.ends)
+                    {
+                        search.is_waiting = true;
+                        return Ok((converter, pending.next));
+                    }
+                    converter.add_schema(key, schema);
                 }
             }
         }
     }
 
     /// The inner error rejects the records of a schema. The outer one pauses the table.
-    async fn schema(&self, key: SchemaKey) -> IcebergResult<Result<Schema, String>> {
+    async fn schema(&self, context: &str, key: SchemaKey) -> IcebergResult<Result<Schema, String>> {
         use RegistryErrorKind::{InvalidSchema, UnknownSchema};
         let documents = self.turn.node.documents();
-        match Box::pin(schema_of_record(documents, self.record.namespace(), key)).await {
+        match Box::pin(schema_of_record(documents, self.record.namespace(), context, key)).await {
             Ok(schema) => Ok(Ok(schema)),
             Err(error) if matches!(error.kind, UnknownSchema | InvalidSchema) => {
                 Ok(Err(error.message))

@@ -29,6 +29,7 @@ use crate::limits::{
     BACK_OFF, ERROR_SNAPSHOTS_MAX, IDLE_MAINTENANCE_INTERVAL, MERGE_BYTES, REASON_BYTES_MAX,
     SNAPSHOT_AGE_MS_MAX, TARGET_FILE_BYTES,
 };
+use crate::mirrored::SchemaWait;
 use crate::node::{TableNode, TopicReadPath};
 use crate::positions::TablePositions;
 use crate::rejected::{ListedErrors, error_columns};
@@ -58,6 +59,7 @@ pub struct TableWriter {
     back_off: Option<Duration>,
     /// Whether the next turn appends: a look has found records, or the last turn has left some.
     has_backlog: bool,
+    schema_wait: SchemaWait,
     rows_maintenance: MaintenanceMemory,
     errors_maintenance: MaintenanceMemory,
 }
@@ -79,6 +81,7 @@ impl TableWriter {
             due: Instant::now(),
             back_off: None,
             has_backlog: true,
+            schema_wait: SchemaWait::default(),
             rows_maintenance: MaintenanceMemory::default(),
             errors_maintenance: MaintenanceMemory::default(),
         }
@@ -149,7 +152,7 @@ impl TableWriter {
             self.positions = Some(TablePositions::of(&tables.rows, &topic)?);
             if self.has_backlog {
                 let append = TableAppend { turn, record, topic: &topic, mode, losses };
-                let appended = append.run(&mut tables).await?;
+                let appended = append.run(&mut tables, &mut self.schema_wait).await?;
                 self.positions = Some(appended.positions);
                 self.has_backlog = appended.has_backlog;
                 if let Some(problems) = appended.problems {

@@ -54,6 +54,16 @@ pub struct SchemaPlan {
 }
 
 impl SchemaPlan {
+    /// Refuses new schemas beside a link that is about to import others. They would take the ids in its records.
+    pub fn yield_to(&mut self, link: &str) {
+        if !self.additions.is_empty() {
+            self.errors.push(format!(
+                "link {link} copies schemas with their ids, and the new schemas would take those ids: apply the link \
+                 without `schemas` first, and these once it has copied its own"
+            ));
+        }
+    }
+
     /// With `prunes`, it soft-deletes the subjects that are neither declared nor referred to.
     pub async fn new(
         registry: &RegistryClient,

@@ -78,7 +78,7 @@ impl Group {
     }
 
     /// The partitions of a topic in which the group has an offset.
-    fn partitions_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionId> {
+    pub(crate) fn partitions_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionId> {
         let partition = |index| PartitionId { topic, index: PartitionIndex(index) };
         self.offsets.range(partition(i32::MIN)..=partition(i32::MAX)).map(|(id, _)| *id)
     }
