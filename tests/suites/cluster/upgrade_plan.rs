@@ -1,4 +1,4 @@
-//! `ottla cluster upgrade plan` on a running node that is held at the level of 0.2.0.
+//! `ottla cluster upgrade plan` on a running node that is held at the level of 0.2.0, and on one of an earlier release.
 
 use anyhow::{Context, Result, ensure};
 use ottla_format::feature_level::NEWEST;
@@ -73,6 +73,34 @@ async fn a_plan_names_steps_consequences_and_prices_and_changes_nothing() -> Res
     let rest =
         json!([plan["featureLevel"], plan["steps"], plan["irreversible"], plan["checklist"]]);
     ensure!(rest == json!([NEWEST.0, [], [], []]), "{plan:#}");
+    node.stop().await?;
+    scratch.done();
+    Ok(())
+}
+
+/// With `OTTLA_OLD_BIN`, it tests another release.
+#[tokio::test]
+#[ignore = "make test-release"]
+async fn an_earlier_release_has_the_same_plan_running_and_stopped_and_starts_after_it() -> Result<()>
+{
+    ottla_tests::isolate!(Light, "last-release");
+    let scratch = Scratch::new("cluster-upgrade-plan-old")?;
+    let old = super::upgrade::old_binary()?;
+    let mut node = Ottla::new(&scratch, "ottla")?;
+    node.set_binary(Some(old.clone()));
+    node.start().await?;
+    topic::create(&node.bootstrap(), "orders", 1).await?;
+    node.set_binary(None);
+    let running = ask_json(&node, "cluster upgrade plan --json").await?;
+    ensure!(running["verdict"] == "compatible", "{running:#}");
+    ensure!(running["nodes"][0]["featureLevelMax"] == running["featureLevel"], "{running:#}");
+    node.stop().await?;
+    let stopped: Value = serde_json::from_str(&node.succeed("cluster upgrade plan --json").await?)?;
+    for part in ["verdict", "featureLevel", "adds", "irreversible", "checklist"] {
+        ensure!(stopped[part] == running[part], "{stopped:#}\n{running:#}");
+    }
+    node.set_binary(Some(old));
+    node.start().await?;
     node.stop().await?;
     scratch.done();
     Ok(())

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ottla_env::delay;
+use ottla_env::disk::{Directory, Disk as _, VolatileDisk};
 use ottla_format::codec::DecodeError;
 use ottla_format::node_identity::NodeIdentity;
 use tokio::time::Instant;
@@ -80,6 +81,30 @@ impl NodeDirectory {
         identity.is_ok_and(|bytes| NodeIdentity::decode(&bytes) == Err(DecodeError::NotMigrated))
     }
 
+    /// A disk that has the controller's files under `data_dir`. It lacks the checkpoint, which only shortens a start.
+    pub fn copy_in_memory(&self, data_dir: &Path) -> Result<VolatileDisk, AccessError> {
+        let source = self.path.join("controller");
+        let failed = |error| AccessError::Directory(source.clone(), error);
+        // A server that starts meanwhile waits for it.
+        let lock = File::open(self.path.join(LOCK)).ok();
+        if let Some(lock) = &lock
+            && is_held(lock.try_lock_shared()).map_err(failed)?
+        {
+            return Err(AccessError::Busy(self.path.clone()));
+        }
+        let disk = VolatileDisk::default();
+        let copy_all = || {
+            let copy = disk.open_directory(&data_dir.join("controller"))?;
+            copy_files(&source, &*copy)?;
+            let folders = ["raft", "snapshots"].into_iter();
+            folders
+                .filter(|name| source.join(name).is_dir())
+                .try_for_each(|name| copy_files(&source.join(name), &*copy.open_directory(name)?))
+        };
+        copy_all().map_err(failed)?;
+        Ok(disk)
+    }
+
     /// The directory in which these files last ran, if that is another one.
     pub fn came_from(&self) -> Option<&Path> {
         let start = self.last_start.as_ref()?;
@@ -90,6 +115,18 @@ impl NodeDirectory {
     pub fn original(&self) -> Option<&Path> {
         self.came_from().filter(|earlier| identity_in(earlier) == self.identity)
     }
+}
+
+/// Copies the files of a folder, without its folders.
+fn copy_files(source: &Path, copy: &dyn Directory) -> io::Result<()> {
+    for entry in fs::read_dir(source)? {
+        let entry = entry?;
+        if entry.path().is_file() {
+            let file = copy.create(&entry.file_name().to_string_lossy())?;
+            file.write_at(&fs::read(entry.path())?, 0)?;
+        }
+    }
+    Ok(())
 }
 
 /// The identity in a data directory, if it has a valid one.

@@ -79,7 +79,9 @@ pub struct ClusterAccess<S = Arc<dyn Store>> {
 /// What a command does to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// It changes nothing.
+    /// It changes no byte of a stopped node, whose controller therefore runs on a copy of its files in memory.
+    Preview,
+    /// It changes nothing. The log of a stopped node gets an election.
     Read,
     /// It changes metadata or objects.
     Change,

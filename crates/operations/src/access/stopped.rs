@@ -65,7 +65,10 @@ impl StoppedDirectory {
         }
         let node = NodeOptions::new(config)?;
         // This process writes no archive, so it only deletes what the last one has confirmed.
-        let options = controller_settings(&node);
+        let mut options = controller_settings(&node);
+        if intent == Intent::Preview {
+            options.disk = Arc::new(self.directory.copy_in_memory(&options.data_dir)?);
+        }
         let opened = OpenedController::open(options, random, Arc::clone(metrics)).await?;
         // The claims in a copy of the store name the original too, which does not use that copy.
         let may_displace = intent == Intent::Change && !self.has_separate_store(&at.url);

@@ -73,7 +73,7 @@ impl ObservedRelease {
                 })
             }
             ClusterPlace::Stopped(_) => {
-                let access = Box::pin(ControlAccess::without_store(found, Intent::Read)).await?;
+                let access = Box::pin(ControlAccess::without_store(found, Intent::Preview)).await?;
                 let observed = Self::of_state(&access, ObservedProcesses::Stopped, target).await;
                 access.close().await;
                 Ok(observed?)
