@@ -57,5 +57,6 @@ mod tenants_cli;
 mod tools;
 mod torture;
 mod transactions;
+mod transcript;
 mod typed_settings;
 mod zone_cache;

@@ -106,7 +106,7 @@ impl Failure {
 
     /// The same with what to do about it.
     pub fn with_advice(self, advice: &str) -> Self {
-        Self { text: format!("{}; {advice}", self.text), ..self }
+        Self { text: format!("{}; {advice}", self.text.trim_end_matches('.')), ..self }
     }
 }
 

@@ -4,6 +4,7 @@ mod conventions;
 mod cost;
 mod examples;
 mod machine;
+mod manual;
 
 use anyhow::{Result, ensure};
 use ottla_tests::ottla::binary;

@@ -58,7 +58,8 @@ fn decoded(field: &Value) -> Result<String> {
 
 async fn encodes_by_the_subjects_of_the_topic(server: &Ottla, operator: &Operator) -> Result<()> {
     operator.ask("topic create orders -p 1").await?;
-    operator.refuses("topic produce orders --encode", 4, "orders-value").await?;
+    let remedy = "'orders-value' not found; add a schema with `ottla schema register`";
+    operator.refuses("topic produce orders --encode", 4, remedy).await?;
     let id = register(server, "orders-value", "AVRO", AVRO_ORDER).await?;
     operator.run("topic produce orders --encode -k ;", b"plain;{\"id\": 1}\n\n", 0).await?;
     let (stored, _) = operator.run("topic consume orders --exit", b"", 0).await?;

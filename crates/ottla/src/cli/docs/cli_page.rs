@@ -51,10 +51,12 @@ pub fn cli_page(mut root: Command) -> String {
     }
     page.push_str("\n## Exit codes\n\n| Code | Meaning |\n| --- | --- |\n");
     page.extend(EXIT_CODES.map(|(code, meaning)| format!("| {code} | {meaning} |\n")));
-    page.push_str("\n## Shared flags\n");
+    page.push_str("\n## Shared flags\n\nA command has those flags of a group that apply to it.\n");
     for (heading, introduction) in SHARED {
         page.push_str(&format!("\n### {heading}\n\n{introduction}\n{TABLE_HEAD}"));
-        page.extend(shared_rows(&root, heading));
+        let mut flags = Vec::new();
+        collect_shared(&root, heading, &mut flags);
+        page.extend(flags.into_iter().map(row));
     }
     page.push_str(&spellings());
     for noun in subcommands(&root) {
@@ -112,20 +114,23 @@ fn add_command(page: &mut String, command: &Command, level: &str) {
     }
 }
 
-/// The rows of a group, from the first command that has it.
-fn shared_rows(command: &Command, heading: &str) -> Option<String> {
-    let rows: String =
-        arguments(command).filter(|arg| group_of(arg) == Some(heading)).map(row).collect();
-    if rows.is_empty() {
-        return subcommands(command).find_map(|below| shared_rows(below, heading));
+/// Adds the flags of a group, each from the first command that has it.
+fn collect_shared<'a>(command: &'a Command, heading: &str, flags: &mut Vec<&'a Arg>) {
+    for arg in arguments(command).filter(|arg| group_of(arg) == Some(heading)) {
+        if flags.iter().all(|flag| flag.get_long() != arg.get_long()) {
+            flags.push(arg);
+        }
     }
-    Some(rows)
+    for below in subcommands(command) {
+        collect_shared(below, heading, flags);
+    }
 }
 
 /// The heading of a shared flag; `None` for a command's own argument.
 fn group_of(arg: &Arg) -> Option<&str> {
     let is_output = arg.get_help().is_some_and(|help| help.to_string() == OUTPUT_HELP);
-    if is_output { Some(OUTPUT_HEADING) } else { arg.get_help_heading() }
+    let heading = if is_output { Some(OUTPUT_HEADING) } else { arg.get_help_heading() };
+    heading.filter(|heading| SHARED.iter().any(|(shared, _)| shared == heading))
 }
 
 fn row(arg: &Arg) -> String {

@@ -119,8 +119,8 @@ async fn read(
         }
         None => match registry.parsed_version(own_subject, VersionChoice::Latest).await {
             Err(failure) if failure.is_not_found() => {
-                let advice =
-                    "--value-schema names another subject, such as that of an alias's topic";
+                let advice = "add a schema with `ottla schema register`, or name another subject \
+                              with --value-schema, such as that of an alias's topic";
                 return Err(failure.with_advice(advice));
             }
             found => found?,
