@@ -20,6 +20,8 @@
 //!
 //! A clock that was wrong when the cluster began is another matter: see [`crate::state::commands::cluster`].
 //! The wall clock of this module is the machine's less the state's wall offset.
+//!
+//! Beside the [fast clock](Clock::fast) of a simulation, real speed is its pace, and a gap has to be that much wider.
 
 use std::time::Duration;
 
@@ -82,6 +84,7 @@ impl ReplicatedClock {
                 "the cluster's time stood still without a leader; catching up"
             );
         }
+        let gap_ms = behind_ms / i64::from(clock.pace());
         Self {
             steady: (clock.now().max(state.append_time()), now),
             observations: ClockObservations {
@@ -96,7 +99,7 @@ impl ReplicatedClock {
             rest: Duration::ZERO,
             half_rest_ms: 0,
             is_off: behind_ms > CLOCK_STEP_REPORTED_MS,
-            gaps: TimeGaps::new(state.append_time(), behind_ms, gained_ms > 0, now),
+            gaps: TimeGaps::new(state.append_time(), gap_ms, gained_ms > 0, now),
             downtime_offset_ms: None,
         }
     }
@@ -140,7 +143,7 @@ impl ReplicatedClock {
         }
         if offset_ms != self.wall_offset_ms {
             self.steady = (TimestampMs(self.time.0.saturating_add(offset_ms)), self.observed);
-            self.gaps.stepped(offset_ms.saturating_sub(self.wall_offset_ms));
+            self.gaps.stepped(self.unpaced(offset_ms.saturating_sub(self.wall_offset_ms)));
         }
         self.wall_offset_ms = offset_ms;
     }
@@ -148,7 +151,7 @@ impl ReplicatedClock {
     /// The clocks as of the last observation, for decisions about expiry.
     pub fn observations(&self) -> ClockObservations {
         let (began, at) = self.steady;
-        let passed = self.observed.saturating_duration_since(at).as_millis();
+        let passed = (self.observed.saturating_duration_since(at) * self.clock.pace()).as_millis();
         let steady = began.0.saturating_add(i64::try_from(passed).unwrap_or(i64::MAX));
         let wall = self.clock.now().min(TimestampMs(steady));
         ClockObservations { wall: Some(wall), ..self.observations }
@@ -165,6 +168,11 @@ impl ReplicatedClock {
         TimestampMs(self.clock.now().0.saturating_sub(self.wall_offset_ms))
     }
 
+    /// The monotonic milliseconds in which these pass on the wall clock.
+    fn unpaced(&self, wall_ms: i64) -> i64 {
+        wall_ms / i64::from(self.clock.pace())
+    }
+
     /// The setting, with its value, that has the next start follow the machine's clock at once.
     fn accepting_setting(&self) -> String {
         format!("controller.accept_clock_step_at = {}", self.clock.now().0 / 1_000)
@@ -172,7 +180,8 @@ impl ReplicatedClock {
 
     /// Replicated time at `now`.
     pub fn observe(&mut self, now: Instant) -> TimestampMs {
-        let lived = now.saturating_duration_since(self.observed).min(OBSERVED_MAX) + self.rest;
+        let lived = now.saturating_duration_since(self.observed).min(OBSERVED_MAX);
+        let lived = lived * self.clock.pace() + self.rest;
         self.observed = now;
         let lived_ms = i64::try_from(lived.as_millis()).unwrap_or(i64::MAX);
         self.rest = lived.saturating_sub(Duration::from_millis(lived_ms.unsigned_abs()));
@@ -184,7 +193,11 @@ impl ReplicatedClock {
         self.time = wall.clamp(slowest, fastest);
         self.count_gain(wall, lived_ms);
         self.report(wall);
-        self.gaps.observe(self.time_of_day(), wall.0.saturating_sub(self.time.0), now);
+        self.gaps.observe(
+            self.time_of_day(),
+            self.unpaced(wall.0.saturating_sub(self.time.0)),
+            now,
+        );
         self.time
     }
 
@@ -245,6 +258,18 @@ mod tests {
         let mut state = State::new(ClusterId(1));
         state.apply(AppliedIndex(1), &Command { time: TimestampMs(ms), body: CommandBody::Tick });
         state
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fast_clock_is_followed_without_a_gain_or_a_gap() {
+        let clock = Clock::fast(TimestampMs(START), 30);
+        let mut time = ReplicatedClock::new(clock.clone(), &state_at(START), Instant::now());
+        tokio::time::advance(HOUSEKEEPING_STEP).await;
+        assert_eq!(time.observe(Instant::now()).0, START + 15_000);
+        let seen = time.observations();
+        assert_eq!((seen.gained_ms, seen.wall), (0, Some(clock.now())));
+        let next_term = ReplicatedClock::new(clock, &state_at(START), Instant::now());
+        assert!(!next_term.gaps.is_worth_waiting());
     }
 
     #[test]

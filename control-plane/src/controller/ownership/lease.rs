@@ -23,7 +23,8 @@ impl ClaimLease {
     /// The rest of the lease, by the clock that leaves less.
     pub fn left(&self, clock: &Clock) -> Duration {
         let wall_ms = u64::try_from(clock.now().0.saturating_sub(self.began_wall.0)).unwrap_or(0);
-        self.length.saturating_sub(self.began.elapsed().max(Duration::from_millis(wall_ms)))
+        let by_wall = Duration::from_millis(wall_ms) / clock.pace();
+        self.length.saturating_sub(self.began.elapsed().max(by_wall))
     }
 
     /// The part that its holder uses once the claim is written. `needed` is the length that the store's speed has asked for.
