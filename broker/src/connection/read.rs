@@ -22,10 +22,31 @@ use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse, farewell, th
 use crate::api::stakes;
 use crate::fetch_sessions::FetchSession;
 use crate::request::{
-    EncodedResponse, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
-    ResponseMemory,
+    CloseConnection, EncodedResponse, HandlerFuture, PendingResponse, ReceivedRequest,
+    RequestContext, ResponseMemory,
 };
 use crate::{forwarding, limits};
+
+/// Withholds a response once the caller's namespace is deleted: the request may have stalled, and read a later one.
+fn unless_namespace_ends(
+    service: &Service,
+    caller: &Caller,
+    pending: PendingResponse,
+) -> PendingResponse {
+    match (pending, caller.entered_namespace()) {
+        (PendingResponse::Response(response), Some(entered)) => {
+            let tables = service.security().store.clone();
+            PendingResponse::Response(Box::pin(async move {
+                let response = response.await?;
+                match tables.is_open(&entered) {
+                    true => Ok(response),
+                    false => Err(CloseConnection::Refused("its namespace is deleted")),
+                }
+            }))
+        }
+        (pending, _) => pending,
+    }
+}
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the
 /// responses to all of them.
@@ -194,6 +215,7 @@ impl ReadingHalf<'_> {
             (kind == ApiKind::Produce).then(|| WatchedProduce::new(&self.pending_produces_watch));
         let until_ready = (fetch_permit, watched, grace);
         let unwritten = self.unwritten.clone();
+        let pending = unless_namespace_ends(self.service, &self.info.caller, pending);
         let outgoing = match pending {
             PendingResponse::Response(response) => Outgoing::Response(Box::pin(async move {
                 let response = response.await.map(|response| unwritten.add(response));

@@ -40,7 +40,7 @@ impl Envelope {
         let Self { caller, api, version, body } = self;
         let mut out = vec![if caller.groups.is_empty() { 1 } else { VERSION }];
         codec::put_text(&mut out, caller.principal.as_str());
-        codec::put_flag(&mut out, caller.has_delegation_token);
+        codec::put_flag(&mut out, caller.has_delegation_token());
         codec::put_text(&mut out, &caller.client_id);
         codec::put_text(&mut out, &caller.address.to_string());
         codec::put_text(&mut out, &caller.listener);
@@ -65,7 +65,8 @@ impl Envelope {
         };
         let principal = Principal::parse(reader.text("principal")?);
         let principal = principal.ok_or_else(|| invalid("principal", 0))?;
-        let has_delegation_token = reader.flag("delegation token")?;
+        // No request about a group depends on it.
+        reader.flag("delegation token")?;
         let client_id = reader.text("client id")?;
         let address = reader.text("address")?.parse().map_err(|_| invalid("address", 0))?;
         let mut caller = Caller::new(reader.text("listener")?.into(), address);
@@ -81,7 +82,7 @@ impl Envelope {
         }
         reader.finish("a forwarded request")?;
         caller.note_client_id(client_id.as_bytes());
-        let caller = Caller { principal, has_delegation_token, api: api.name, ..caller };
+        let caller = Caller { principal, api: api.name, ..caller };
         Ok(Self { caller, api, version, body })
     }
 
@@ -94,15 +95,17 @@ impl Envelope {
 
 #[cfg(test)]
 mod tests {
+    use ottla_sasl::{Login, LoginSource};
     use ottla_wire::apis::ApiKey;
 
     use super::*;
     use crate::testing::caller;
 
     fn sample() -> Envelope {
+        let token = LoginSource::DelegationToken { id: "token".into(), generation: None };
         let caller = Caller {
             principal: Principal::user("alice"),
-            has_delegation_token: true,
+            login: Some(Login::new(Principal::user("alice"), token).into()),
             client_id: "app".into(),
             address: "[fd00::7]:5000".parse().unwrap(),
             listener: "OUTSIDE".into(),
@@ -117,7 +120,8 @@ mod tests {
         let bytes = b"\x01\x0aUser:alice\x01\x03app\x0e[fd00::7]:5000\x07OUTSIDE\x18\0\
                       \x0a\0\x01g\0\0\0\x01\0\x01m";
         assert_eq!(sample().encode(), &bytes[..]);
-        let decoded = Envelope::decode(&Bytes::from_static(bytes)).unwrap();
+        let mut decoded = Envelope::decode(&Bytes::from_static(bytes)).unwrap();
+        decoded.caller.login = sample().caller.login;
         assert_eq!(decoded.encode(), &bytes[..]);
         assert_eq!(decoded.open().unwrap().0.api, "Heartbeat");
     }

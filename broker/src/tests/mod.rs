@@ -23,6 +23,7 @@ mod life;
 mod limits;
 mod logins;
 mod moving;
+mod namesakes;
 mod namespaces;
 mod newest_versions;
 mod order;

@@ -245,7 +245,7 @@ async fn a_deletion_ends_connections_and_a_namesake_inherits_nothing() {
     assert!(alice.sees_the_end().await);
     assert!(!logs_in(&world, SaslMechanism::Plain, "alice", "alice's").await);
     let acl = Ok(allow_all(ResourceType::Topic, "t", "alice"));
-    assert!(service.create_acls(&late, vec![acl]).await.unwrap()[0].is_err());
+    assert!(service.create_acls(&late, vec![acl]).await.is_err());
     let again = service.delete_namespace(&root(), "red").await;
     assert_eq!(again.unwrap_err().kind, Kind::ResourceNotFound);
     assert!(service.delete_namespace(&root(), "default").await.is_err());
@@ -276,7 +276,7 @@ async fn a_late_request_of_a_deleted_namespace_changes_nothing_in_its_namesake()
     namespace_with(service, "red", "alice").await;
 
     let acl = || vec![Ok(allow_all(ResourceType::Topic, "t", "eve"))];
-    assert!(service.create_acls(&earlier, acl()).await.unwrap()[0].is_err());
+    assert!(service.create_acls(&earlier, acl()).await.is_err());
     assert!(service.follow_namespace_tag(&mut earlier).is_err());
     assert_eq!(service.describe_namespace(&root(), "red").await.unwrap().acls, 4);
     assert!(service.create_acls(&present_login(), acl()).await.unwrap()[0].is_ok());
@@ -369,4 +369,35 @@ async fn below_the_feature_level_there_is_only_default() {
     assert!(service.list_namespaces(&caller()).await.unwrap()[0].name.is_default());
     let shown = world.client().await.call(12, &metadata("t")).await.cluster_id.unwrap();
     assert_eq!(shown.to_string(), service.cluster_id().to_string());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_that_may_no_longer_read_a_topic_does_not_renew_its_hold() {
+    use ottla_service::owned::{OwnedChange, OwnedHold, OwnedOutcome, OwnedVersion, OwnerQuery};
+    let _network = TestNetwork::default().enter();
+    let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
+    let service = world.broker.service();
+    let mut operator = client_of(&world, "root").await;
+    let id = create(&mut operator, "t").await.topics[0].topic_id;
+    let allowed = allow_all(ResourceType::Topic, "t", "alice");
+    let acls =
+        vec![Ok(allowed.clone()), Ok(allow_all(ResourceType::TransactionalId, "*", "alice"))];
+    service.create_acls(&root(), acls).await.unwrap();
+    let alice = Caller { principal: Principal::user("alice"), ..caller() };
+    let change = async |change: OwnedChange| {
+        world.control.pass_time(1_000);
+        let outcome = service.change_owned(&alice, "input", &change).await.unwrap();
+        let OwnedOutcome::Applied(version) = outcome else { panic!("{outcome:?}") };
+        let listed = service.list_owners(&alice, &OwnerQuery::default()).await.unwrap();
+        (version, listed[0].changed)
+    };
+    let hold = OwnedHold { topic: ottla_model::TopicId(id.as_u128()), offsets: Vec::new() };
+    let (version, begun) =
+        change(OwnedChange::new("", OwnedVersion::NONE).holding(vec![hold])).await;
+    let (version, renewed) = change(OwnedChange::new("", version).put("a", "1")).await;
+    assert!(renewed > begun);
+
+    let denied = AclBinding { permission: AclPermission::Deny, ..allowed };
+    service.create_acls(&root(), vec![Ok(denied)]).await.unwrap();
+    assert_eq!(change(OwnedChange::new("", version).put("a", "2")).await.1, renewed);
 }

@@ -235,7 +235,11 @@ impl HttpConnection {
         tokio::select! {
             biased;
             end = self.activity.until_login_ended(), if is_read => Err(end.into()),
-            result = service.timed(&caller, handling) => result,
+            result = service.timed(&caller, handling) => {
+                let response = result?;
+                service.check_namespace(&caller)?;
+                Ok(response)
+            }
         }
     }
 

@@ -20,8 +20,8 @@ pub struct Caller {
     pub groups: Arc<[Principal]>,
     /// Its login at this node; `None` for an anonymous client, a forwarded request and background work.
     pub login: Option<Arc<Login>>,
-    /// Whether it has authenticated by a delegation token.
-    pub has_delegation_token: bool,
+    /// The id of the principal's namespace when it entered. A later namespace of that name is not its own.
+    pub namespace_id: Option<u128>,
     /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
     /// it has none.
     pub client_id: Arc<str>,
@@ -87,7 +87,7 @@ impl Caller {
             groups: Arc::default(),
             login: None,
             is_metered_by_service: true,
-            has_delegation_token: false,
+            namespace_id: None,
             client_id: "".into(),
             api: "",
             address,
@@ -105,8 +105,14 @@ impl Caller {
     pub fn log_in(&mut self, login: Arc<Login>) {
         self.principal = login.principal.clone();
         self.groups = Arc::clone(&login.groups);
-        self.has_delegation_token = matches!(login.source, LoginSource::DelegationToken { .. });
+        self.namespace_id = login.namespace_id;
         self.login = Some(login);
+    }
+
+    /// Whether it has authenticated by a delegation token at this node.
+    pub fn has_delegation_token(&self) -> bool {
+        let source = self.login.as_ref().map(|login| &login.source);
+        matches!(source, Some(LoginSource::DelegationToken { .. }))
     }
 
     /// The namespace in which it names things.
@@ -114,11 +120,10 @@ impl Caller {
         NamespaceName::of_principal(&self.principal)
     }
 
-    /// The namespace into which it has logged in; `None` for `default`. A later one of that name is not its own.
-    pub(crate) fn login_namespace(&self) -> Option<NamespaceIdentity> {
-        let login = self.login.as_ref()?;
-        let id = login.namespace_id?;
-        Some(NamespaceIdentity { name: NamespaceName::of_principal(&login.principal), id })
+    /// The namespace that it has entered; `None` for `default`.
+    pub fn entered_namespace(&self) -> Option<NamespaceIdentity> {
+        let id = self.namespace_id.filter(|_| !self.principal.is_in_default())?;
+        Some(NamespaceIdentity { name: self.namespace(), id })
     }
 
     /// The key of the client's shares: of budgets, turns and groups' memory.

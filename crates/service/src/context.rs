@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::budgets::Budgets;
 use crate::caller::Caller;
+use crate::checked_holders::CheckedHolders;
 use crate::cluster_settings::ClusterSettings;
 use crate::denied_sequences::DeniedSequences;
 use crate::inline_terms::InlineTerms;
@@ -68,6 +69,7 @@ pub(crate) struct ProducerServices {
     pub ids: ProducerIds,
     pub denied: DeniedSequences,
     pub reports: ProducerReports,
+    pub holders: CheckedHolders,
     /// The last log entry of a reply about a transaction.
     pub seen: AtomicU64,
 }

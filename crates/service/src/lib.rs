@@ -21,7 +21,8 @@
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
 //! | [`routing`] | the broker that a client should use |
 //! | [`late_requests`], `pauses` | requests that their clients have given up; pauses of this process |
-//! | `producer_ids`, `denied_sequences`, `record_check`, [`registration`] | services with one task each |
+//! | `namespace_order` | the wait of a namespace's data for the security tables |
+//! | `producer_ids`, `denied_sequences`, `checked_holders`, `record_check`, [`registration`] | services with one task each |
 //! | [`client_errors`] | the errors and throttles that clients keep getting |
 //! | [`injected_faults`] | the faults that tests ask for |
 //! | [`stop`] | the phases of a stop |
@@ -29,6 +30,7 @@
 
 pub mod budgets;
 mod caller;
+mod checked_holders;
 pub mod client_errors;
 pub mod cluster_settings;
 pub mod configs;
@@ -39,6 +41,7 @@ mod inline_terms;
 pub mod late_requests;
 pub mod limits;
 pub mod memory_limits;
+mod namespace_order;
 mod offsets_topic;
 mod options;
 mod partition_reader;

@@ -263,6 +263,9 @@ pub const SUBSCRIPTIONS_MAX: usize = 32;
 /// The memory of a compiled expression, and of its cache.
 pub const MATCH_BYTES_MAX: usize = 64 * 1024;
 
+/// Writers of owned documents whose rights on the held topics are known. With more, each is checked again.
+pub const CHECKED_HOLDERS_MAX: usize = 10_000;
+
 /// Clients whose pace is known, as in Kafka. With more, those that are silent for longest may push early.
 pub const METRICS_CLIENTS_MAX: usize = 16_384;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_env::Random;
-use ottla_format::command::{CommandBody, CommandReply, replies};
+use ottla_format::command::{CommandBody, CommandReply, NamespaceIdentity, replies};
 use ottla_format::feature_level::SECURITY_TABLES_FROM;
 use ottla_model::{AppliedIndex, FeatureLevel};
 use thiserror::Error;
@@ -89,6 +89,18 @@ impl SecurityStore {
     /// Waits for the first snapshot. The wait has no bound: it lasts as long as the cluster has no leader.
     pub async fn loaded(&self) -> Arc<SecuritySnapshot> {
         self.0.feed.reached(AppliedIndex(0)).await
+    }
+
+    /// Waits until the snapshot includes a log entry. The wait has no bound.
+    pub async fn reached(&self, index: AppliedIndex) {
+        self.0.feed.reached(index).await;
+    }
+
+    /// Whether the present snapshot has this very namespace, and its deletion has not begun.
+    pub fn is_open(&self, namespace: &NamespaceIdentity) -> bool {
+        self.snapshot().is_some_and(|tables| {
+            tables.open_namespace(&namespace.name).is_some_and(|entry| entry.id == namespace.id)
+        })
     }
 
     /// A snapshot with every change that any node acknowledged before this call.

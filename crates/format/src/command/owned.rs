@@ -27,6 +27,10 @@ command_struct! {
         producer: Option<ProducerIdAndEpoch>,
         /// Whether all documents and holds are removed before the change.
         clears: bool,
+        /// A hash of the sender's principal, against whose share the id counts if it grows. 0 has no bound of its own.
+        user: u64,
+        /// Whether the change extends the id's holds against key compaction: its sender may read their topics.
+        renews: bool,
         /// The change. Boxed, so that no other command grows.
         change: Box<OwnedChange>,
     }
@@ -224,6 +228,8 @@ pub enum OwnedRefusal {
     HoldsFull,
     /// The namespace does not exist, or is being deleted.
     ClosedNamespace,
+    /// The user would hold more than it leaves to the rest of its namespace.
+    UserFull,
 }
 
 wire_enum!(OwnedRefusal, "refusal of owned documents", {
@@ -233,4 +239,5 @@ wire_enum!(OwnedRefusal, "refusal of owned documents", {
     4 TableFull,
     5 HoldsFull,
     6 ClosedNamespace,
+    7 UserFull,
 });

@@ -87,12 +87,15 @@ pub enum JobRefusal {
     Exists,
     /// The cluster has the most stored jobs.
     Full,
+    /// The owner's namespace does not exist, or is being deleted.
+    ClosedNamespace,
 }
 
 wire_enum!(JobRefusal, "refusal of a job", {
     1 Unknown,
     2 Exists,
     3 Full,
+    4 ClosedNamespace,
 });
 
 /// The position from which a job continues.

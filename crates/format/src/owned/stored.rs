@@ -64,7 +64,7 @@ pub struct OwnerHead {
     pub nonce: u64,
     /// That of the last change.
     pub kind: Arc<str>,
-    /// The wall-clock time of the last change.
+    /// The wall-clock time of the last change whose sender could read the held topics.
     pub changed: TimestampMs,
     /// The number of the id's documents.
     pub documents: usize,
@@ -72,9 +72,11 @@ pub struct OwnerHead {
     pub bytes: usize,
     /// The topics on which it has a hold.
     pub held: BTreeSet<TopicId>,
+    /// The user whose share has it: that of the last change that made it grow.
+    pub user: u64,
 }
 
-wire_struct!(OwnerHead { nonce, kind, changed, documents, bytes, held });
+wire_struct!(OwnerHead { nonce, kind, changed, documents, bytes, held, user });
 
 impl OwnerHead {
     const VERSION: u8 = 1;

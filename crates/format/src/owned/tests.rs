@@ -85,6 +85,7 @@ fn golden_heads_keys_and_calls_keep_their_bytes() {
         documents: 1,
         bytes: 500,
         held: [TopicId(5)].into(),
+        user: 11,
     };
     let mut file = Vec::new();
     pin(&mut file, &head, &head.encode(), OwnerHead::decode);

@@ -3,6 +3,7 @@
 
 mod jobs;
 mod names;
+mod pipelines;
 mod records;
 
 use std::net::Ipv4Addr;

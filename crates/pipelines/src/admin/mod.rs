@@ -18,6 +18,7 @@ mod status;
 mod topics;
 
 use ottla_env::delay;
+use ottla_service::owned::OwnedVersion;
 use ottla_service::{Caller, OwnedJobChange, Service, ServiceErrorKind};
 
 use crate::definition::PipelineDefinition;
@@ -56,15 +57,34 @@ impl Pipelines {
     }
 
     /// Deletes a pipeline with its instances, and its topics apart from those of outputs. It can be repeated.
+    ///
+    /// Its parts are deleted by their ids, so a call that has stalled leaves a later pipeline of the name alone.
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<(), PipelineError> {
         let access = self.access(caller, name)?;
         let documents = access.documents().await?;
         topics::check_deletable(access, &documents)?;
-        change_job(access, OwnedJobChange::Delete).await?;
+        let id = access.names.transactional_id();
+        let job = self.service.owned_job_id(caller, PIPELINE_KIND, &id).await?;
+        let own_topics = Box::pin(topics::find_deleted(access, &documents)).await;
+        if version_of(access, &documents).await?.is_none() {
+            return Ok(());
+        }
+        if let Some(job) = job {
+            change_job(access, OwnedJobChange::DeleteOnly(job)).await?;
+        }
         Box::pin(fence_engine(access)).await?;
-        Box::pin(topics::delete(access, &documents)).await?;
+        Box::pin(topics::delete(access, &own_topics)).await?;
+        if version_of(access, &documents).await?.is_some() {
+            Box::pin(topics::delete_groups(access, &documents)).await;
+        }
         // Last, so that a deletion that was interrupted stays visible.
-        Ok(Box::pin(self.service.delete_owned(caller, &access.names.transactional_id())).await?)
+        for _ in 0..TAKEOVER_ATTEMPTS_MAX {
+            let Some(version) = version_of(access, &documents).await? else { return Ok(()) };
+            if Box::pin(self.service.delete_owned_at(caller, &id, version)).await? {
+                return Ok(());
+            }
+        }
+        Err(as_conflict(PipelineError::fenced()))
     }
 
     fn access<'a>(
@@ -75,6 +95,18 @@ impl Pipelines {
         PipelineDefinition::check_name(name)?;
         Ok(PipelineAccess { service: &self.service, caller, names: PipelineNames(name) })
     }
+}
+
+/// The present version of a pipeline's documents; `None` once it is deleted. A later one has another state topic.
+async fn version_of(
+    access: PipelineAccess<'_>,
+    known: &PipelineDocuments,
+) -> PipelineResult<Option<OwnedVersion>> {
+    let owned = access.read_owned("").await?;
+    let present = PipelineDocuments::decode(&owned)?;
+    let is_known =
+        present.is_some_and(|present| present.progress.state_topic == known.progress.state_topic);
+    Ok(is_known.then_some(owned.version))
 }
 
 async fn change_job(access: PipelineAccess<'_>, change: OwnedJobChange) -> PipelineResult<()> {

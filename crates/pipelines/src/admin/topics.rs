@@ -8,7 +8,7 @@ use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
 use ottla_service::records::{CommittedOffset, is_transient};
 use ottla_service::{
     CommitAuthor, ConfigEdit, ConfigResource, EditKind, NewPartitions, NewTopic, OtherConfigs,
-    PartitionsOf, ResourceKind, ServiceErrorKind, TopicChangeOptions, TopicDeletion,
+    PartitionsOf, ResourceKind, ServiceErrorKind, TopicChangeOptions, TopicDeletion, TopicKey,
 };
 use tokio::time::Instant;
 
@@ -278,26 +278,54 @@ pub(super) fn check_deletable(
         .try_for_each(|name| require(access, AclOperation::Delete, ResourceType::Topic, name))
 }
 
-/// Deletes those topics, and the groups as far as they have no members and the caller may.
-pub(super) async fn delete(
+/// An existing topic that ends with its pipeline.
+pub(super) struct DeletedTopic {
+    name: String,
+    /// `None`: the caller may delete it by its right on the namespace, but not describe it.
+    id: Option<TopicId>,
+}
+
+/// Those of these topics that exist now.
+pub(super) async fn find_deleted(
     access: PipelineAccess<'_>,
     documents: &PipelineDocuments,
-) -> PipelineResult<()> {
-    let PipelineAccess { service, caller, names } = access;
-    let topics = deleted_topics(access, documents);
-    let deletions = topics.iter().map(|name| TopicDeletion { name: Some(name), id: TopicId::ZERO });
-    for (index, deleted) in
-        Box::pin(service.delete_topics(caller, deletions.collect(), Duration::ZERO)).await
-    {
-        if let Some(error) =
-            deleted.err().filter(|error| error.kind != ServiceErrorKind::UnknownTopic)
-        {
-            return Err(PipelineError::during(
-                &format!("delete the topic {}", topics[index]),
-                error,
-            ));
+) -> Vec<DeletedTopic> {
+    let names = deleted_topics(access, documents);
+    let keys = names.iter().map(|name| TopicKey::Name(name)).collect();
+    let found = Box::pin(access.service.describe_topics(access.caller, keys, false)).await;
+    let mut topics = Vec::new();
+    for (name, found) in names.into_iter().zip(found) {
+        if !matches!(found, Err(ServiceErrorKind::UnknownTopic)) {
+            topics.push(DeletedTopic { name, id: found.ok().map(|topic| topic.client_id()) });
         }
     }
+    topics
+}
+
+pub(super) async fn delete(
+    access: PipelineAccess<'_>,
+    topics: &[DeletedTopic],
+) -> PipelineResult<()> {
+    use ServiceErrorKind::{UnknownTopic, UnknownTopicId};
+    let deletions = topics.iter().map(|topic| match topic.id {
+        Some(id) => TopicDeletion { name: None, id },
+        None => TopicDeletion { name: Some(&topic.name), id: TopicId::ZERO },
+    });
+    let deleting = access.service.delete_topics(access.caller, deletions.collect(), Duration::ZERO);
+    for (index, deleted) in Box::pin(deleting).await {
+        if let Some(error) =
+            deleted.err().filter(|error| !matches!(error.kind, UnknownTopic | UnknownTopicId))
+        {
+            let step = format!("delete the topic {}", topics[index].name);
+            return Err(PipelineError::during(&step, error));
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the groups of the stages, as far as they have no members and the caller may.
+pub(super) async fn delete_groups(access: PipelineAccess<'_>, documents: &PipelineDocuments) {
+    let PipelineAccess { service, caller, names } = access;
     let stages = || documents.progress.stages.iter().map(|stage| stage.name.as_str());
     let queues: Vec<String> = stages().map(|stage| names.share_group(stage)).collect();
     let groups = stages().map(|stage| names.consumer_group(stage)).chain(queues.clone());
@@ -306,5 +334,4 @@ pub(super) async fn delete(
     if let Err(error) = configure_queues(access, &queues, EditKind::DELETE).await {
         tracing::debug!(%error, "the groups of a deleted pipeline keep their configs");
     }
-    Ok(())
 }

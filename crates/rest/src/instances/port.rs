@@ -40,6 +40,8 @@ pub enum MessagePurpose {
 /// The caller of a forwarded request, whose principal is that of the key. Its broker has checked its login.
 #[derive(Serialize, Deserialize)]
 pub struct ForwardedCaller {
+    /// In decimal digits.
+    namespace_id: Option<String>,
     groups: Vec<String>,
     client_id: String,
     address: SocketAddr,
@@ -64,6 +66,7 @@ impl InstanceMessage {
 impl ForwardedCaller {
     pub fn of(caller: &Caller) -> Self {
         Self {
+            namespace_id: caller.namespace_id.map(|id| id.to_string()),
             groups: caller.groups.iter().map(Principal::to_string).collect(),
             client_id: caller.client_id.to_string(),
             address: caller.address,
@@ -74,6 +77,7 @@ impl ForwardedCaller {
     fn into_caller(self, key: &InstanceKey) -> Option<Caller> {
         Some(Caller {
             principal: Principal::parse(&key.principal)?,
+            namespace_id: self.namespace_id.map(|id| id.parse()).transpose().ok()?,
             groups: self
                 .groups
                 .iter()

@@ -59,6 +59,7 @@ use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
 use crate::limits;
+use crate::namespace_order::NamespaceOrder;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
@@ -149,6 +150,8 @@ impl RegisteredService {
         let store =
             StoreAccess::new(parts.store, parts.cluster, options.node_id, parts.random.clone());
         parts.store = store.clone();
+        let tables = parts.security.store.clone();
+        parts.control = Arc::new(NamespaceOrder { inner: parts.control, tables });
         let watch = parts.control.watch(WatchStart::default());
         let (view, view_task) = View::start(watch, &parts.metrics);
         // Before the registration: others of its zone ask this broker for blocks as soon as they see it.
@@ -399,6 +402,7 @@ fn context(
             denied: Default::default(),
             reports: ProducerReports::default(),
             seen: Default::default(),
+            holders: Default::default(),
         },
         pushed_metrics: PushedMetrics::new(control, parts.metrics.clone()),
         groups,

@@ -105,6 +105,13 @@ impl<'a> Access<'a> {
         Self { authorizer: None, ..self }
     }
 
+    /// Whether the namespace that the caller has entered is deleted. Its names may then be those of a later one.
+    pub(super) fn has_lost_namespace(self) -> bool {
+        self.caller
+            .entered_namespace()
+            .is_some_and(|entered| !self.security.store.is_open(&entered))
+    }
+
     /// Checks a right on a resource, which need not exist.
     pub fn require(
         self,
@@ -112,6 +119,9 @@ impl<'a> Access<'a> {
         kind: ResourceType,
         name: &str,
     ) -> Result<(), Kind> {
+        if self.has_lost_namespace() {
+            return Err(denial(kind));
+        }
         let Some(authorizer) = self.authorizer else { return Ok(()) };
         let who = self.caller.requester();
         let name = &*self.scope().guarded(name);

@@ -56,6 +56,7 @@ pub fn is_of_earlier_release(coordinator: &BrokerInfo) -> bool {
 /// A request with its caller. The reply is a [`ForwardedReply`].
 struct ForwardedRequest {
     principal: Principal,
+    namespace_id: Option<u128>,
     groups: Arc<[Principal]>,
     client_id: Arc<str>,
     address: String,
@@ -64,7 +65,16 @@ struct ForwardedRequest {
     request: GroupRequest,
 }
 
-wire_struct!(ForwardedRequest { principal, groups, client_id, address, listener, group, request });
+wire_struct!(ForwardedRequest {
+    principal,
+    namespace_id,
+    groups,
+    client_id,
+    address,
+    listener,
+    group,
+    request
+});
 
 type ForwardedReply = Result<GroupResponse, GroupError>;
 
@@ -90,12 +100,14 @@ impl GroupRelay for CallerRelay {
         group: &GroupId,
         request: GroupRequest,
     ) -> ForwardedReply {
-        let Caller { principal, groups, client_id, address, listener, .. } = self.caller.clone();
+        let Caller { principal, namespace_id, groups, client_id, address, listener, .. } =
+            self.caller.clone();
         let within =
             if request.is_part_of_rebalance() { REBALANCE_TIMEOUT_MAX } else { REQUEST_WAIT_MAX };
         let mut bytes = vec![VERSION];
         ForwardedRequest {
             principal,
+            namespace_id,
             groups,
             client_id,
             address: address.to_string(),
@@ -148,6 +160,7 @@ impl Service {
     async fn answer_forwarded(&self, forwarded: ForwardedRequest) -> ForwardedReply {
         let ForwardedRequest {
             principal,
+            namespace_id,
             groups,
             client_id,
             address,
@@ -160,7 +173,12 @@ impl Service {
             return Err(GroupError::NotAvailable);
         }
         let address = address.parse().map_err(|_| GroupError::InvalidRequest)?;
-        let caller = Caller { principal, groups, client_id, ..Caller::new(listener, address) };
+        let anonymous = Caller::new(listener, address);
+        let caller = Caller { principal, namespace_id, groups, client_id, ..anonymous };
+        // The sender or this broker has not yet seen a change of the namespace.
+        if self.access(&caller).has_lost_namespace() {
+            return Err(GroupError::NotAvailable);
+        }
         request.set_client(caller.key(), self.access(&caller).viewer());
         self.groups(&caller).paid_coordinator().request(&group, request).await
     }

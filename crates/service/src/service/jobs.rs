@@ -97,6 +97,10 @@ pub(super) fn refusal(refusal: JobRefusal) -> ServiceError {
             Kind::InvalidRequest,
             "a job of this kind and name has another definition: delete it, or choose another name",
         ),
+        JobRefusal::ClosedNamespace => ServiceError::fixed(
+            Kind::ResourceNotFound,
+            "the namespace does not exist, or is being deleted",
+        ),
         JobRefusal::Full => ServiceError::new(
             Kind::InvalidRequest,
             format!("the cluster has {STORED_JOBS_MAX} jobs, which is the limit: delete one"),

@@ -261,7 +261,7 @@ impl Service {
             author: self.fence.author.author(),
             stake: Stake::Change,
         });
-        let control = self.context.control_as(request.author).within(caller.login_namespace());
+        let control = self.context.control_as(request.author).within(caller.entered_namespace());
         control.for_request(request, self.fence.pauses.clone())
     }
 

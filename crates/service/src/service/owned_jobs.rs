@@ -25,6 +25,8 @@ pub enum OwnedJobChange {
     SetPaused(bool),
     /// Deletes it, if it exists.
     Delete,
+    /// Deletes it, unless it is a later one than this.
+    DeleteOnly(JobId),
 }
 
 impl Service {
@@ -35,10 +37,19 @@ impl Service {
         kind: &str,
         id: &str,
     ) -> Result<Option<JobStatus>, ServiceError> {
-        let stored = transactional_id(self.access(caller), AclOperation::Describe, id)?;
-        let jobs = self.stored_jobs().await?;
-        let Some(job) = find(&jobs, kind, stored.as_str()) else { return Ok(None) };
+        let Some(job) = self.owned_job_id(caller, kind, id).await? else { return Ok(None) };
         Ok(self.context.control.ask(queries::job(job)).await?)
+    }
+
+    /// Its number, which no later job has.
+    pub async fn owned_job_id(
+        &self,
+        caller: &Caller,
+        kind: &str,
+        id: &str,
+    ) -> Result<Option<JobId>, ServiceError> {
+        let stored = transactional_id(self.access(caller), AclOperation::Describe, id)?;
+        Ok(find(&self.stored_jobs().await?, kind, stored.as_str()))
     }
 
     /// Checks that the caller's namespace has room for one more job of this kind.
@@ -85,7 +96,10 @@ impl Service {
             (OwnedJobChange::SetPaused(true), Some(job)) => ("PauseJob", JobChange::Pause(job)),
             (OwnedJobChange::SetPaused(false), Some(job)) => ("ResumeJob", JobChange::Resume(job)),
             (OwnedJobChange::Delete, Some(job)) => ("DeleteJob", JobChange::Delete(job)),
-            (OwnedJobChange::Delete, None) => return Ok(()),
+            (OwnedJobChange::DeleteOnly(known), Some(job)) if known == job => {
+                ("DeleteJob", JobChange::Delete(job))
+            }
+            (OwnedJobChange::Delete | OwnedJobChange::DeleteOnly(_), _) => return Ok(()),
             (OwnedJobChange::SetPaused(_), None) => {
                 return Err(ServiceError::fixed(Kind::ResourceNotFound, "the job does not exist"));
             }

@@ -46,7 +46,7 @@ impl Service {
     /// The caller of the next step of an owner's work. `task` is its client id.
     ///
     /// # Errors
-    /// When the owner is deleted or revoked.
+    /// When the owner or its namespace is deleted, or the owner is revoked.
     pub fn caller_for(&self, owner: &WorkOwner, task: &str) -> Result<Caller, ServiceError> {
         let tables = self.security.store.snapshot().ok_or(Kind::TimedOut)?;
         let principal = &owner.principal.at_home();
@@ -64,11 +64,11 @@ impl Service {
         }
         let host = owner.host.parse().map_err(|_| ended("without an address"))?;
         let caller = self.local_caller(principal.clone(), SocketAddr::new(host, 0), task);
-        let caller = Caller { groups: owner.groups.clone(), ..caller };
+        let mut caller = Caller { groups: owner.groups.clone(), ..caller };
         match owner.principal.is_visitor() {
             true => self
                 .enter_namespace(&caller, NamespaceName::of_principal(&owner.principal).as_str()),
-            false => Ok(caller),
+            false => self.bind_to_namespace(&mut caller).map(|()| caller),
         }
     }
 }

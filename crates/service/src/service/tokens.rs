@@ -183,7 +183,8 @@ impl Service {
         let checked = self.security().authenticator.as_ref().zip(caller.login.as_ref());
         let is_stale =
             checked.is_some_and(|(logins, login)| logins.standing(login) != LoginStanding::Valid);
-        match caller.principal.at_home().is_anonymous() || caller.has_delegation_token || is_stale {
+        match caller.principal.at_home().is_anonymous() || caller.has_delegation_token() || is_stale
+        {
             true => Err(Kind::Token(TokenRefusal::NotAllowed)),
             false => Ok(()),
         }

@@ -83,6 +83,10 @@ impl State {
         if let Some((job, entry)) = namesake {
             return (entry.definition == *definition).then_some(job).ok_or(JobRefusal::Exists);
         }
+        // It would outlive the deletion. The job that deletes a table's files has no owner, and must do so.
+        if definition.owner.is_some() && !self.is_open(&definition.name) {
+            return Err(JobRefusal::ClosedNamespace);
+        }
         if self.jobs.iter().len() >= STORED_JOBS_MAX {
             return Err(JobRefusal::Full);
         }

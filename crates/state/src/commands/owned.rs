@@ -102,12 +102,16 @@ impl State {
         command: &ChangeOwned,
         before: Option<OwnerHead>,
     ) -> Result<StoredWrites, OwnedRefusal> {
-        let ChangeOwned { ref id, nonce, clears, ref change, .. } = *command;
+        let ChangeOwned { ref id, nonce, clears, user, renews, ref change, .. } = *command;
         let keys = OwnerKeys(id.as_str());
         let mut head = OwnerHead {
             nonce,
             kind: Arc::clone(&change.kind),
-            changed: self.append_time(),
+            changed: before
+                .as_ref()
+                .filter(|_| !renews)
+                .map_or(self.append_time(), |head| head.changed),
+            user: before.as_ref().map_or(user, |head| head.user),
             documents: before.as_ref().map_or(0, |head| head.documents),
             bytes: before.as_ref().map_or(0, |head| head.bytes),
             held: before.map(|head| head.held).unwrap_or_default(),
@@ -137,7 +141,7 @@ impl State {
             head.bytes += value.as_ref().map_or(0, |value| memory_of(key, value));
             head.bytes -= self.documents.get(key).map_or(0, |entry| memory_of(key, &entry.value));
         }
-        self.check_room(keys, bytes_before, head.bytes)?;
+        self.charge_growth(keys, bytes_before, &mut head, user)?;
         writes.insert(keys.head(), (head.bytes > 0).then(|| head.encode()));
         Ok(writes)
     }
@@ -147,22 +151,35 @@ impl State {
         self.documents.range(&all, None).nth(OWNED_HOLDS_PER_TOPIC_MAX - 1).is_some()
     }
 
-    /// Checks that an id can grow from `before` to `after` bytes.
-    fn check_room(
+    /// Checks that an id can grow from `before` bytes to those of its head. If it grows, all of it becomes the user's.
+    fn charge_growth(
         &self,
         keys: OwnerKeys<'_>,
         before: usize,
-        after: usize,
+        head: &mut OwnerHead,
+        user: u64,
     ) -> Result<(), OwnedRefusal> {
-        if after > OWNED_BYTES_PER_ID_MAX {
+        if head.bytes > OWNED_BYTES_PER_ID_MAX {
             return Err(OwnedRefusal::OwnerFull);
         }
-        let added = owner_weight(keys, after).saturating_sub(owner_weight(keys, before));
+        let weight = owner_weight(keys, head.bytes);
+        let added = weight.saturating_sub(owner_weight(keys, before));
+        if added == 0 {
+            return Ok(());
+        }
         let of_namespace = self.documents.owned_bytes_beside(keys) + added;
         let free = OWNED_BYTES_MAX.saturating_sub(self.documents.owned_bytes() + added);
-        let fits =
-            of_namespace <= free && self.documents.memory_bytes() + added <= DOCUMENTS_BYTES_MAX;
-        if added == 0 || fits { Ok(()) } else { Err(OwnedRefusal::TableFull) }
+        if of_namespace > free || self.documents.memory_bytes() + added > DOCUMENTS_BYTES_MAX {
+            return Err(OwnedRefusal::TableFull);
+        }
+        // Each further byte of the namespace is also one free byte less.
+        let left_to_namespace = (free - of_namespace) / 2;
+        let charged = if head.user == user { added } else { weight };
+        if user != 0 && self.documents.owned_bytes_of(user) + charged > left_to_namespace {
+            return Err(OwnedRefusal::UserFull);
+        }
+        head.user = user;
+        Ok(())
     }
 
     /// `first` is the number of this command's earlier writes.

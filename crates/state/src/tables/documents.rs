@@ -38,6 +38,8 @@ pub struct DocumentTable {
     /// The weight of the transactional ids that own documents, by the prefix of their namespace, and in all.
     owned_by_namespace: OrdMap<String, usize>,
     owned_bytes: usize,
+    /// The same by the user of their heads.
+    owned_by_user: OrdMap<u64, usize>,
 }
 
 /// The share of a document in the bound of the table.
@@ -55,11 +57,27 @@ pub(crate) fn owner_weight(owner: OwnerKeys<'_>, bytes: usize) -> usize {
     }
 }
 
-/// The prefix of the namespace and the weight of an id, if the document is its head.
-fn weighed_head(entry: &DocumentEntry) -> Option<(&str, usize)> {
+/// The weight of an id, and the shares that have it.
+struct WeighedOwner<'a> {
+    /// That of its namespace.
+    prefix: &'a str,
+    user: u64,
+    weight: usize,
+}
+
+/// `None` unless the document is the head of an id.
+fn weighed_head(entry: &DocumentEntry) -> Option<WeighedOwner<'_>> {
     let owner = OwnerKeys::of_head(&entry.key)?;
-    let bytes = OwnerHead::decode(&entry.value).ok()?.bytes;
-    Some((NamespaceName::prefix_in(owner.0), owner_weight(owner, bytes)))
+    let OwnerHead { bytes, user, .. } = OwnerHead::decode(&entry.value).ok()?;
+    let weight = owner_weight(owner, bytes);
+    Some(WeighedOwner { prefix: NamespaceName::prefix_in(owner.0), user, weight })
+}
+
+fn subtract<K: Ord + Clone>(shares: &mut OrdMap<K, usize>, key: K, weight: usize) {
+    let left = shares.remove(&key).unwrap_or(0) - weight;
+    if left > 0 {
+        shares.insert(key, left);
+    }
 }
 
 impl DocumentTable {
@@ -102,6 +120,11 @@ impl DocumentTable {
         self.owned_by_namespace.get(NamespaceName::prefix_in(owner.0)).copied().unwrap_or(0)
     }
 
+    /// The part of it that one user has.
+    pub(crate) fn owned_bytes_of(&self, user: u64) -> usize {
+        self.owned_by_user.get(&user).copied().unwrap_or(0)
+    }
+
     /// Replaces a document. `None` removes it.
     pub(crate) fn set(
         &mut self,
@@ -116,12 +139,10 @@ impl DocumentTable {
             tracker.removed(number.state_key(), &before);
             tracker.counts.text_bytes -= before.text_bytes() as u64;
             self.memory_bytes -= memory_of(&before.key, &before.value);
-            if let Some((prefix, weight)) = weighed_head(&before) {
+            if let Some(WeighedOwner { prefix, user, weight }) = weighed_head(&before) {
                 self.owned_bytes -= weight;
-                let left = self.owned_by_namespace.remove(prefix).unwrap_or(0) - weight;
-                if left > 0 {
-                    self.owned_by_namespace.insert(prefix.to_owned(), left);
-                }
+                subtract(&mut self.owned_by_namespace, prefix.to_owned(), weight);
+                subtract(&mut self.owned_by_user, user, weight);
             }
         }
         let Some(value) = value else { return };
@@ -139,9 +160,10 @@ impl DocumentTable {
         entry: DocumentEntry,
     ) -> Result<(), Contradiction> {
         self.memory_bytes += memory_of(&entry.key, &entry.value);
-        if let Some((prefix, weight)) = weighed_head(&entry) {
+        if let Some(WeighedOwner { prefix, user, weight }) = weighed_head(&entry) {
             self.owned_bytes += weight;
             *self.owned_by_namespace.entry(prefix.to_owned()).or_default() += weight;
+            *self.owned_by_user.entry(user).or_default() += weight;
         }
         let has_namesake = self.numbers.insert(Arc::clone(&entry.key), number).is_some();
         if has_namesake || self.entries.insert(number, entry).is_some() {

@@ -147,7 +147,15 @@ fn old_records_stay_uncompacted_for_the_bound_after_the_last_change_of_their_hol
         let change = OwnedChange::new("step input", OwnedVersion::NONE).holding(vec![hold]);
         let id = "engine".into();
         let change = change.into();
-        let command = ChangeOwned { id, nonce: 1, producer: None, clears: false, change };
+        let command = ChangeOwned {
+            id,
+            nonce: 1,
+            producer: None,
+            clears: false,
+            user: 0,
+            renews: true,
+            change,
+        };
         leader.fixture.apply(CommandBody::ChangeOwned(command));
         pass(&mut leader, hours);
         assert_eq!(compacted_until(&mut leader), expected, "after {hours} hours");
@@ -170,7 +178,8 @@ fn the_hold_of_another_namespace_applies_only_while_that_has_an_alias() {
     let hold = OwnedHold { topic: TOPIC, offsets: vec![Offset(10)] };
     let change = OwnedChange::new("step input", OwnedVersion::NONE).holding(vec![hold]).into();
     let id = "~ottla~red~engine".into();
-    let command = ChangeOwned { id, nonce: 1, producer: None, clears: false, change };
+    let command =
+        ChangeOwned { id, nonce: 1, producer: None, clears: false, user: 0, renews: true, change };
     leader.fixture.apply(CommandBody::ChangeOwned(command));
     assert_eq!(trimmed_until(&leader), 10);
     secure(&mut leader, SecurityChange::Remove(SecurityKey::Alias(name)));

@@ -150,3 +150,37 @@ fn the_number_of_stored_jobs_has_a_limit() {
     assert_eq!(change(&mut fixture, creation("another", "")), Err(JobRefusal::Full));
     assert!(change(&mut fixture, creation("0", "")).is_ok(), "a repetition");
 }
+
+#[test]
+fn no_user_adds_a_job_to_a_namespace_whose_deletion_has_begun() {
+    let mut fixture = Fixture::at_level(15);
+    let name = NamespaceName::new("red").unwrap();
+    let owner = WorkOwner {
+        principal: Principal::user("alice").within(&name),
+        groups: Default::default(),
+        host: "127.0.0.1".into(),
+        is_stored_user: false,
+        revoked: None,
+    };
+    let of_alice = |job: &str| {
+        let definition = JobDefinition {
+            kind: "pipeline".into(),
+            name: format!("~ottla~red~{job}").into(),
+            spec: "".into(),
+            owner: Some(owner.clone()),
+        };
+        JobChange::Create(definition.into())
+    };
+    let red = NamespaceEntry {
+        name: name.clone(),
+        id: 1,
+        is_deleting: false,
+        limits: Default::default(),
+    };
+    let creation = SecurityChange::Put(SecurityEntry::Namespace(red.into()));
+    fixture.apply(CommandBody::ChangeSecurity(vec![creation]));
+    assert!(change(&mut fixture, of_alice("early")).is_ok());
+    let close = NamespaceChange { name, id: 1, step: NamespaceStep::Close };
+    fixture.apply(CommandBody::ChangeSecurity(vec![SecurityChange::ChangeNamespace(close.into())]));
+    assert_eq!(change(&mut fixture, of_alice("late")), Err(JobRefusal::ClosedNamespace));
+}

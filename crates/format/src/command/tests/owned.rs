@@ -13,6 +13,8 @@ pub(super) fn samples() -> Vec<Command> {
         nonce: 7,
         producer: Some(ProducerIdAndEpoch { id: ProducerId(9), epoch: ProducerEpoch(2) }),
         clears: false,
+        user: 11,
+        renews: true,
         change: change.holding(vec![hold]).into(),
     };
     let change = Box::new(OwnedChange::new("", expected));

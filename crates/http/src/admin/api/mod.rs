@@ -306,7 +306,9 @@ impl ApiCall {
         let turns = &self.shared.turns;
         let turns = if self.operation.is_long() { &turns.scans } else { &turns.lists };
         let _turn = turns.acquire(self.key()).await;
-        service.timed(&caller, operation).await
+        let output = service.timed(&caller, operation).await?;
+        service.check_namespace(&caller)?;
+        Ok(output)
     }
 
     fn key(&self) -> ClientKey {

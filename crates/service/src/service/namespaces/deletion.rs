@@ -2,6 +2,7 @@
 //!
 //! It closes the namespace, which ends its logins on every node, and removes its contents in bounded steps. Its documents
 //! follow, and then its entry. Every step can be repeated, so any broker continues a deletion that was interrupted.
+//! Every command names the namespace's id, so a deletion that has stalled leaves a later namespace of the name alone.
 
 use std::sync::Arc;
 
@@ -37,11 +38,18 @@ impl Service {
         self.change_one(caller, step_of(entry, NamespaceStep::Close)).await?;
         // Each step removes something, and nothing is added any more.
         while self.change_one(caller, step_of(entry, NamespaceStep::Empty)).await? {}
-        // Another call may have ended this deletion, and the documents may be those of a new namespace.
-        let tables = self.security.store.current().await?;
-        if tables.namespace(&entry.name).is_some_and(|present| present.id == entry.id) {
-            self.delete_namespace_jobs(caller, &entry.name).await?;
-            self.delete_namespace_documents(caller, &entry.name).await?;
+        let principal = caller.principal.visiting(&entry.name);
+        let within = Caller { principal, namespace_id: Some(entry.id), ..caller.clone() };
+        let removal = async {
+            self.delete_namespace_jobs(&within, &entry.name).await?;
+            self.delete_namespace_documents(&within, &entry.name).await
+        };
+        if let Err(error) = Box::pin(removal).await {
+            // Another call may have ended this deletion.
+            let tables = self.security.store.current().await?;
+            if tables.namespace(&entry.name).is_some_and(|present| present.id == entry.id) {
+                return Err(error);
+            }
         }
         self.change_one(caller, step_of(entry, NamespaceStep::Forget)).await?;
         Ok(())

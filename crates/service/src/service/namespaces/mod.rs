@@ -175,8 +175,18 @@ impl Service {
             return Ok(at_home);
         }
         self.access(&at_home).cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
-        let visitor = Caller { principal: at_home.principal.visiting(&name), ..at_home };
-        self.check_namespace(&visitor).map(|()| visitor)
+        let principal = at_home.principal.visiting(&name);
+        let namespace_id = Some(self.namespace_id(&name).ok_or_else(|| unknown(&name))?);
+        Ok(Caller { principal, namespace_id, ..at_home })
+    }
+
+    /// Binds a caller without a login to the present namespace of its principal, and checks that namespace.
+    pub(super) fn bind_to_namespace(&self, caller: &mut Caller) -> Result<(), ServiceError> {
+        if caller.namespace_id.is_none() && !caller.principal.is_in_default() {
+            let name = caller.namespace();
+            caller.namespace_id = Some(self.namespace_id(&name).ok_or_else(|| unknown(&name))?);
+        }
+        self.check_namespace(caller)
     }
 
     /// Moves the caller of a Kafka request into the namespace that its client id names, or back into its own.
@@ -184,8 +194,7 @@ impl Service {
     /// # Errors
     /// The reason for which its connection ends.
     pub fn follow_namespace_tag(&self, caller: &mut Caller) -> Result<(), &'static str> {
-        if caller.login_namespace().is_some_and(|own| self.namespace_id(&own.name) != Some(own.id))
-        {
+        if !caller.principal.is_visitor() && self.bind_to_namespace(caller).is_err() {
             return Err("its namespace is deleted");
         }
         let Some((_, tagged)) = caller.client_id.split_once(NAMESPACE_TAG) else {
@@ -202,10 +211,13 @@ impl Service {
         Ok(())
     }
 
-    /// Checks that the caller's namespace exists, and is not being deleted.
+    /// Checks that the caller's namespace exists, is not being deleted, and is the one that it has entered.
+    ///
+    /// Front ends repeat this before they respond: a request that has stalled may have read a later namespace.
     pub fn check_namespace(&self, caller: &Caller) -> Result<(), ServiceError> {
         let name = caller.namespace();
-        if name.is_default() || self.namespace_id(&name).is_some() {
+        let is_entered = |id| caller.namespace_id.is_none_or(|entered| entered == id);
+        if name.is_default() || self.namespace_id(&name).is_some_and(is_entered) {
             Ok(())
         } else {
             Err(unknown(&name))

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use ottla_control_api::{CallError, TypedCalls as _, commands};
 use ottla_format::command::{ChangeOwned, OwnedReceipt, OwnedRefusal, TransactionRefusal};
 use ottla_format::limits::{OWNED_BYTES_MAX, OWNED_BYTES_PER_ID_MAX, OWNED_HOLDS_PER_TOPIC_MAX};
-use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedHold, OwnedOutcome};
+use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedHold, OwnedOutcome, OwnedVersion};
 use ottla_model::{ProducerIdAndEpoch, ResourceType, TransactionalId};
 
 use super::documents::repeat_call;
@@ -74,7 +74,33 @@ impl Service {
         if let Some(holds) = &mut change.holds {
             self.resolve_holds(caller, holds).await?;
         }
-        self.propose_owned(caller, ChangeOwned { id, nonce, producer, clears: false, change }).await
+        let renews = change.holds.is_some() || Box::pin(self.may_read_held(caller, &id)).await?;
+        let user = share_holder(self.access(caller));
+        let command = ChangeOwned { id, nonce, producer, clears: false, user, renews, change };
+        self.propose_owned(caller, command).await
+    }
+
+    /// Whether the caller has READ on all topics that an id holds. Otherwise it could defer their purge for ever.
+    async fn may_read_held(
+        &self,
+        caller: &Caller,
+        id: &TransactionalId,
+    ) -> Result<bool, ServiceError> {
+        let Some(acls) = self.acls_version() else { return Ok(true) };
+        let checked = &self.context.producers.holders;
+        let writer = (caller.principal.clone(), id.clone());
+        if checked.contains(acls, &writer) {
+            return Ok(true);
+        }
+        let held = self.held_topics(id).await?;
+        let resolver = self.resolver(caller).quiet();
+        let mut found =
+            held.iter().map(|topic| resolver.under_any_name(AclOperation::Read, *topic));
+        let is_denied = found.any(|topic| matches!(topic, Err(Kind::TopicDenied)));
+        if !is_denied {
+            checked.insert(acls, writer);
+        }
+        Ok(!is_denied)
     }
 
     /// Removes all documents and holds of a transactional id. Needs WRITE on it, or ALTER on the namespace.
@@ -88,6 +114,45 @@ impl Service {
         deleted
     }
 
+    /// The same for one version. Returns false if the id has another.
+    pub async fn delete_owned_at(
+        &self,
+        caller: &Caller,
+        id: &str,
+        version: OwnedVersion,
+    ) -> Result<bool, ServiceError> {
+        let access = self.access(caller);
+        let stored = owner_id(or_administrator(access), AclOperation::Write, id)?;
+        let audit = access.audit("DeleteOwnedDocuments", ResourceType::TransactionalId, id);
+        let mut deleted = self.clear_version(caller, &stored, version).await;
+        if matches!(deleted, Ok(false)) {
+            audit.finish(&Err::<(), _>("the documents have changed"));
+            return deleted;
+        }
+        audit.finish(&deleted);
+        self.confirm_deletions(vec![&mut deleted], None).await;
+        deleted
+    }
+
+    /// Returns false after a conflict.
+    async fn clear_version(
+        &self,
+        caller: &Caller,
+        id: &TransactionalId,
+        version: OwnedVersion,
+    ) -> Result<bool, ServiceError> {
+        let command = ChangeOwned {
+            id: id.clone(),
+            nonce: self.random().u64(),
+            producer: None,
+            clears: true,
+            user: 0,
+            renews: false,
+            change: OwnedChange::new("", version).into(),
+        };
+        Ok(self.propose_owned(caller, command).await?.is_some())
+    }
+
     /// Each command names the version that it removes, so a late copy leaves a later owner of the id alone.
     async fn clear_owner(&self, caller: &Caller, id: &TransactionalId) -> Result<(), ServiceError> {
         let mut version = self.owned_version(id).await?;
@@ -96,14 +161,7 @@ impl Service {
             return Err(ServiceError::fixed(Kind::ResourceNotFound, message));
         }
         for _ in 0..OWNED_ATTEMPTS_MAX {
-            let command = ChangeOwned {
-                id: id.clone(),
-                nonce: self.random().u64(),
-                producer: None,
-                clears: true,
-                change: OwnedChange::new("", version).into(),
-            };
-            if self.propose_owned(caller, command).await?.is_some() {
+            if self.clear_version(caller, id, version).await? {
                 return Ok(());
             }
             version = self.owned_version(id).await?;
@@ -210,6 +268,17 @@ fn or_administrator(access: Access<'_>) -> Access<'_> {
     }
 }
 
+/// The caller in the shares of users: FNV-1a of its principal, which is stored and so never changes.
+///
+/// An administrator, who could create further users, is 0 and has only the bound of its namespace.
+fn share_holder(access: Access<'_>) -> u64 {
+    if access.quiet().namespace(AclOperation::Alter).is_ok() {
+        return 0;
+    }
+    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+    access.caller().principal.as_str().bytes().fold(0xcbf2_9ce4_8422_2325, mix).max(1)
+}
+
 /// A conflict is an outcome, and every other refusal an error.
 fn refused(refusal: OwnedRefusal) -> Result<Option<OwnedReceipt>, ServiceError> {
     const REMEDY: &str = "delete unused sources, step endpoints or pipelines";
@@ -227,6 +296,9 @@ fn refused(refusal: OwnedRefusal) -> Result<Option<OwnedReceipt>, ServiceError> 
             "the namespace has its share of the {} MiB for positions, or the cluster's documents are full: {REMEDY}",
             OWNED_BYTES_MAX >> 20
         )),
+        OwnedRefusal::UserFull => {
+            full(format!("the user has its share of the namespace's room for positions: {REMEDY}"))
+        }
         OwnedRefusal::HoldsFull => full(format!(
             "a topic has {OWNED_HOLDS_PER_TOPIC_MAX} holds, which is the limit: {REMEDY}"
         )),

@@ -1,5 +1,6 @@
 //! Reads of an id's documents, the list of ids, and the wait for the archive. Each needs DESCRIBE on the id.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_control_api::{DocumentPage, DocumentRead, TypedCalls as _, queries};
@@ -10,7 +11,7 @@ use ottla_format::owned::{
     OwnedDocuments, OwnedVersion, OwnerHead, OwnerKeys, OwnerQuery, OwnerSummary,
 };
 use ottla_format::state::DocumentEntry;
-use ottla_model::{AclOperation, ResourceType, TransactionalId};
+use ottla_model::{AclOperation, ResourceType, TopicId, TransactionalId};
 
 use super::{or_administrator, owner_id};
 use crate::configs::topic::has_level;
@@ -152,6 +153,19 @@ impl Service {
         id: &TransactionalId,
     ) -> Result<OwnedVersion, ServiceError> {
         Ok(self.read_with_head(OwnerKeys(id.as_str()), None).await?.version)
+    }
+
+    /// The topics on which an id has a hold.
+    pub(super) async fn held_topics(
+        &self,
+        id: &TransactionalId,
+    ) -> Result<BTreeSet<TopicId>, ServiceError> {
+        self.check_owned_level().await?;
+        let range = DocumentRange::Key(OwnerKeys(id.as_str()).head());
+        let page = self.document_page(vec![DocumentRead { range, after: None }]).await?;
+        let head =
+            page.found.iter().flatten().find_map(|entry| OwnerHead::decode(&entry.value).ok());
+        Ok(head.map(|head| head.held).unwrap_or_default())
     }
 
     pub(super) async fn check_owned_level(&self) -> Result<(), ServiceError> {

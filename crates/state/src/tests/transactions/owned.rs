@@ -28,7 +28,15 @@ impl Fixture {
     /// A command with a nonce of its own.
     pub(super) fn owned_command(&self, id: &str, change: OwnedChange) -> ChangeOwned {
         let nonce = 1_000 + self.log.len() as u64;
-        ChangeOwned { id: id.into(), nonce, producer: None, clears: false, change: change.into() }
+        ChangeOwned {
+            id: id.into(),
+            nonce,
+            producer: None,
+            clears: false,
+            user: 0,
+            renews: true,
+            change: change.into(),
+        }
     }
 
     pub(super) fn commit_command(&self, client: Client, change: OwnedChange) -> ChangeOwned {
@@ -213,6 +221,45 @@ fn a_full_id_leaves_the_transaction_open_and_a_namespace_leaves_room_for_the_nex
     assert_eq!((crowded.table, crowded.percent), (BoundedTable::OwnedDocuments, 100));
     let longer = OwnedChange::new("", version).put("position", "a few bytes");
     assert!(fixture.change_owned("a", longer).is_ok(), "an id has the rest of its last step");
+}
+
+#[test]
+fn a_user_leaves_room_for_the_others_of_its_namespace() {
+    let mut fixture = Fixture::at_level(15);
+    let largest = Bytes::from(vec![0; OWNED_VALUE_BYTES_MAX]);
+    let growth = |version, key| OwnedChange::new("", version).put(key, largest.clone());
+    let of_administrator = fixture.change_owned("a", position(OwnedVersion::NONE, "0")).unwrap();
+    let mut send = |user: u64, id: &str, change| {
+        let command = ChangeOwned { user, ..fixture.owned_command(id, change) };
+        match fixture.apply_unchecked(CommandBody::ChangeOwned(command)) {
+            CommandReply::OwnedChanged(result) => result,
+            other => panic!("{other:?}"),
+        }
+    };
+    let first = send(1, "first", growth(OwnedVersion::NONE, "a")).unwrap();
+    let mut fill = |user: u64| {
+        let ids = (0..OWNED_BYTES_MAX >> 20).map(|number| format!("{user}-{number}"));
+        let replies = ids.map(|id| send(user, &id, growth(OwnedVersion::NONE, "a")));
+        replies.take_while(|reply| *reply != Err(OwnedRefusal::UserFull)).count()
+    };
+    assert_eq!([fill(1), fill(2)], [30, 16], "each takes half of the 64 MiB that are left");
+    let refused = send(1, "a", growth(of_administrator.version, "a"));
+    assert_eq!(refused, Err(OwnedRefusal::UserFull), "the id of another user is no way out");
+    assert!(send(1, "first", growth(first.version, "a")).is_ok(), "it adds no memory");
+    assert!(send(0, "a", growth(of_administrator.version, "a")).is_ok());
+}
+
+#[test]
+fn a_change_that_does_not_renew_keeps_the_time_of_the_last_one() {
+    let mut fixture = Fixture::at_level(15);
+    let mut version = fixture.change_owned("a", position(OwnedVersion::NONE, "0")).unwrap().version;
+    let first = fixture.head_of("a").unwrap().changed;
+    for renews in [false, true] {
+        fixture.time += 1_000;
+        let command = ChangeOwned { renews, ..fixture.owned_command("a", position(version, "1")) };
+        version = fixture.apply_owned(&command).unwrap().version;
+        assert_eq!(fixture.head_of("a").unwrap().changed > first, renews);
+    }
 }
 
 #[test]
