@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::history::{Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
+use crate::progress::{Progress, StopOnDrop};
 use crate::raw::{RawClient, next_broker, version};
 use crate::topic::{self, ProducerSequence};
 use crate::wait::{SOON, Wait};
@@ -75,13 +76,13 @@ impl LoadOptions {
     }
 }
 
-/// Running producers.
+/// Running producers. They send no new batch after this is dropped.
 #[derive(Debug)]
 pub struct Load {
-    stop: Arc<AtomicBool>,
+    stop: StopOnDrop,
     tasks: Vec<JoinHandle<Result<Vec<Attempt>>>>,
     /// The acknowledged batches of each producer.
-    acknowledged: Vec<Arc<AtomicU64>>,
+    acknowledged: Vec<Progress>,
     options: LoadOptions,
 }
 
@@ -99,8 +100,8 @@ impl Load {
         seed: u64,
         options: LoadOptions,
     ) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let acknowledged: Vec<Arc<AtomicU64>> = kinds.iter().map(|_| Arc::default()).collect();
+        let stop = StopOnDrop::default();
+        let acknowledged: Vec<Progress> = kinds.iter().map(|_| Progress::default()).collect();
         let tasks = kinds
             .iter()
             .enumerate()
@@ -112,8 +113,8 @@ impl Load {
                     kind,
                     options,
                     random: Random::seeded(seed.wrapping_add(number as u64)),
-                    stop: stop.clone(),
-                    acknowledged: Arc::clone(&acknowledged[number]),
+                    stop: stop.flag(),
+                    acknowledged: acknowledged[number].clone(),
                     identity: None,
                     next_batch: 0,
                     next_sequence: 0,
@@ -126,9 +127,14 @@ impl Load {
         Self { stop, tasks, acknowledged, options }
     }
 
+    /// The acknowledged batches of each producer.
+    pub fn progress(&self) -> &[Progress] {
+        &self.acknowledged
+    }
+
     /// Waits until each producer has this many more acknowledged batches. [`Load::stop`] reports a producer that failed.
     pub async fn until_acknowledged(&self, batches: u64) -> Result<()> {
-        let counts = || self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed));
+        let counts = || self.acknowledged.iter().map(Progress::count);
         let before: Vec<u64> = counts().collect();
         let wait = Wait::new("acknowledged batches of each producer", 2 * SOON);
         while counts().zip(&before).any(|(now, before)| now < before + batches)
@@ -141,7 +147,7 @@ impl Load {
 
     /// Waits until the producers have finished; returns their attempts.
     pub async fn stop(self) -> Result<Vec<Attempt>> {
-        self.stop.store(true, Ordering::SeqCst);
+        drop(self.stop);
         let mut history = Vec::new();
         for task in self.tasks {
             let attempts =
@@ -169,7 +175,7 @@ struct Producer {
     options: LoadOptions,
     random: Random,
     stop: Arc<AtomicBool>,
-    acknowledged: Arc<AtomicU64>,
+    acknowledged: Progress,
     identity: Option<(i64, i16)>,
     next_batch: u64,
     next_sequence: i32,
@@ -286,10 +292,11 @@ impl Producer {
         };
         self.record(position, outcome);
         if let AttemptOutcome::Acknowledged(_) = outcome {
-            self.acknowledged.fetch_add(1, Ordering::Relaxed);
+            self.acknowledged.note();
             self.window.remove(position);
             return Ok(false);
         }
+        self.acknowledged.note_error(format!("error {code}"));
         if self.kind == ProducerKind::Once {
             self.window.remove(position);
             delay(RETRY_PAUSE).await;

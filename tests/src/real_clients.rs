@@ -24,6 +24,7 @@ use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::progress::{Progress, StopOnDrop};
 use crate::short_or;
 use crate::topic::{self, PartitionContent};
 use crate::wait::{SOON, Wait, within};
@@ -38,11 +39,11 @@ pub const GROUP: &str = "readers";
 pub const MEMBERS: usize = 2;
 /// Time between two records of a producer, independent of their delivery.
 const PACE: Duration = Duration::from_millis(10);
-/// The throughput of both producers without faults, in records per second.
-pub const OFFERED_PER_SECOND: f64 = 2_000.0 / PACE.as_millis() as f64;
 /// `linger.ms` of idempotent producers. While such a producer waits for an acknowledgement, librdkafka polls without
 /// a pause as soon as a message is older than this: with the default of 5 ms that takes most of a processor.
 pub const IDEMPOTENT_LINGER: Duration = Duration::from_millis(300);
+/// Records of a burst of [`Sending::InBursts`].
+const BURST: usize = 30;
 /// Bytes of a value, about and at most.
 const VALUE_MAX: usize = 500;
 /// Offset that librdkafka reports for an idempotent record without a response of its own. The
@@ -56,6 +57,31 @@ const FLUSH: Duration = Duration::from_secs(60);
 const SEEN_WITHIN: Duration = Duration::from_secs(90);
 /// Time for a consumer to commit and close. librdkafka waits up to a session of 45 s for each.
 pub const CLOSED_WITHIN: Duration = Duration::from_secs(120);
+
+/// The way in which an application hands records to a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sending {
+    /// At its pace, whether or not they are delivered.
+    Steadily,
+    /// The next burst follows the delivery of the last. No record waits behind others, so librdkafka does not poll.
+    InBursts,
+}
+
+impl Sending {
+    /// Waits until the next burst may follow, or `stop` is set.
+    pub async fn until_next_burst<C: ProducerContext + 'static>(
+        self,
+        producer: &ThreadedProducer<C>,
+        stop: &AtomicBool,
+    ) {
+        while self == Self::InBursts
+            && producer.in_flight_count() > 0
+            && !stop.load(Ordering::SeqCst)
+        {
+            delay(POLL).await;
+        }
+    }
+}
 
 /// Delivery reports of a producer.
 #[derive(Clone, Default)]
@@ -71,6 +97,7 @@ struct DeliveriesState {
     last: Option<Instant>,
     /// The longest time between two responses.
     longest_silence: Duration,
+    progress: Progress,
 }
 
 impl Deliveries {
@@ -89,6 +116,7 @@ impl ProducerContext for Deliveries {
         match result {
             Ok(message) => {
                 delivered.stored.push((value_of(message), message.offset()));
+                delivered.progress.note();
                 let now = Instant::now();
                 if let Some(last) = delivered.last.replace(now) {
                     let silence = now.saturating_duration_since(last);
@@ -103,16 +131,6 @@ impl ProducerContext for Deliveries {
 /// Records as a member saw them: topic, offset, value.
 type Seen = Arc<Mutex<BTreeMap<(String, i64), String>>>;
 
-/// Sets a stop flag when it is dropped.
-#[derive(Default)]
-struct StopOnDrop(Arc<AtomicBool>);
-
-impl Drop for StopOnDrop {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
-}
-
 /// Running clients. They end when they are dropped.
 pub struct RealClients {
     bootstrap: String,
@@ -121,6 +139,7 @@ pub struct RealClients {
     producers: Vec<(&'static str, Deliveries, JoinHandle<Result<()>>)>,
     consuming: StopOnDrop,
     seen: Seen,
+    consumed: Progress,
     /// Threads, not tasks: closing a consumer waits for its server, which ends together with a
     /// failing test.
     consumers: Vec<thread::JoinHandle<Result<()>>>,
@@ -138,17 +157,22 @@ pub struct DeliverySummary {
 impl RealClients {
     /// Creates the topics and starts the clients, with librdkafka's defaults except `linger.ms`.
     pub async fn start(bootstrap: &str) -> Result<Self> {
-        Self::start_with(bootstrap, &client(bootstrap)).await
+        Self::start_sending(bootstrap, Sending::Steadily).await
+    }
+
+    /// The same with another way of sending. [`RealClients::until_progress`] needs the steady one.
+    pub async fn start_sending(bootstrap: &str, sending: Sending) -> Result<Self> {
+        Self::start_with(bootstrap, &client(bootstrap), sending).await
     }
 
     /// The same for clients that name their zone in the client id.
     pub async fn start_in_zone(bootstrap: &str, zone: &str) -> Result<Self> {
         let mut config = client(bootstrap);
         config.set("client.id", format!("real-clients,zone={zone}"));
-        Self::start_with(bootstrap, &config).await
+        Self::start_with(bootstrap, &config, Sending::Steadily).await
     }
 
-    async fn start_with(bootstrap: &str, common: &ClientConfig) -> Result<Self> {
+    async fn start_with(bootstrap: &str, common: &ClientConfig, sending: Sending) -> Result<Self> {
         let began = Instant::now();
         let producing = StopOnDrop::default();
         let mut producers = Vec::new();
@@ -165,11 +189,12 @@ impl RealClients {
             }
             let producer: ThreadedProducer<Deliveries> =
                 config.create_with_context(deliveries.clone())?;
-            let task = tokio::spawn(produce(producer, topic, Arc::clone(&producing.0)));
+            let task = tokio::spawn(produce(producer, topic, sending, producing.flag()));
             producers.push((topic, deliveries, task));
         }
         let consuming = StopOnDrop::default();
         let seen = Seen::default();
+        let consumed = Progress::default();
         let mut consumers = Vec::new();
         for _ in 0..MEMBERS {
             let consumer: BaseConsumer = common
@@ -178,11 +203,26 @@ impl RealClients {
                 .set("auto.offset.reset", "earliest")
                 .create()?;
             consumer.subscribe(&[IDEMPOTENT, PLAIN])?;
-            let (stop, seen) = (Arc::clone(&consuming.0), Arc::clone(&seen));
-            consumers.push(thread::spawn(move || consume(&consumer, &stop, &seen)));
+            let stop = consuming.flag();
+            let seen = Arc::clone(&seen);
+            let consumed = consumed.clone();
+            consumers.push(thread::spawn(move || consume(&consumer, &stop, &seen, &consumed)));
         }
         let bootstrap = bootstrap.to_owned();
-        Ok(Self { bootstrap, began, producing, producers, consuming, seen, consumers })
+        Ok(Self { bootstrap, began, producing, producers, consuming, seen, consumed, consumers })
+    }
+
+    /// The acknowledged records of each producer, with its topic.
+    pub fn produced(&self) -> Vec<(&'static str, Progress)> {
+        let producers = self.producers.iter();
+        producers
+            .map(|(topic, deliveries, _)| (*topic, deliveries.lock().progress.clone()))
+            .collect()
+    }
+
+    /// The records that the group has received.
+    pub fn consumed(&self) -> &Progress {
+        &self.consumed
     }
 
     /// Records acknowledged so far.
@@ -274,13 +314,19 @@ fn client(bootstrap: &str) -> ClientConfig {
 async fn produce(
     producer: ThreadedProducer<Deliveries>,
     topic: &'static str,
+    sending: Sending,
     stop: Arc<AtomicBool>,
 ) -> Result<()> {
     let begin = Instant::now();
     let mut next = 0_usize;
     while !stop.load(Ordering::SeqCst) {
-        let due = begin + PACE * next as u32;
-        delay(due.saturating_duration_since(Instant::now())).await;
+        if sending == Sending::Steadily {
+            let due = begin + PACE * next as u32;
+            delay(due.saturating_duration_since(Instant::now())).await;
+        } else if next.is_multiple_of(BURST) {
+            delay(PACE * BURST as u32).await;
+            sending.until_next_burst(&producer, &stop).await;
+        }
         let value = format!("{topic}/{next} {}", "x".repeat(next * 37 % VALUE_MAX));
         match producer.send(BaseRecord::<str, str>::to(topic).payload(&value)) {
             Ok(()) => next += 1,
@@ -298,9 +344,16 @@ fn value_of(message: &impl Message) -> String {
     message.payload().map(String::from_utf8_lossy).unwrap_or_default().into_owned()
 }
 
-fn consume(consumer: &BaseConsumer, stop: &AtomicBool, seen: &Seen) -> Result<()> {
+fn consume(
+    consumer: &BaseConsumer,
+    stop: &AtomicBool,
+    seen: &Seen,
+    consumed: &Progress,
+) -> Result<()> {
     while !stop.load(Ordering::SeqCst) {
-        poll(consumer, seen)?;
+        if poll(consumer, seen)? > 0 {
+            consumed.note();
+        }
     }
     Ok(())
 }

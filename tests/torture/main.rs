@@ -6,13 +6,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::Parser;
 use ottla_env::Random;
 use ottla_tests::torture::cluster::{ClusterCounts, ClusterWorld};
+use ottla_tests::torture::cluster_kind::ClusterKind;
+use ottla_tests::torture::endurance::Endurance;
 use ottla_tests::torture::plan::{Plan, StoreKind};
 use ottla_tests::torture::report::{Counts, table};
 use ottla_tests::torture::round::{self, Logs};
+use ottla_tests::torture::silence::SilenceTable;
 use ottla_tests::torture::world::World;
 use ottla_tests::{durations, root};
 use tokio::time::Instant;
@@ -44,6 +47,9 @@ struct Options {
     /// Gives that cluster TLS, SASL and ACLs.
     #[arg(long, requires = "cluster")]
     secured: bool,
+    /// One secured cluster for the whole time, with a load on every feature. Its resources must stay flat.
+    #[arg(long, conflicts_with_all = ["cluster", "store"])]
+    endurance: bool,
     /// Only rounds on this store.
     #[arg(long, value_parser = store)]
     store: Option<StoreKind>,
@@ -62,8 +68,8 @@ fn store(text: &str) -> Result<StoreKind, String> {
 
 fn main() -> Result<ExitCode> {
     let runtime = tokio::runtime::Runtime::new()?;
-    let code = runtime.block_on(report(Options::parse()));
-    // The clients of a round that has failed are never told to stop, and some of them have threads of their own.
+    let code = runtime.block_on(Box::pin(report(Options::parse())));
+    // The clients of a round that has failed may still wait for its nodes, and some of them have threads of their own.
     runtime.shutdown_timeout(Duration::from_secs(5));
     Ok(code)
 }
@@ -71,8 +77,10 @@ fn main() -> Result<ExitCode> {
 #[allow(clippy::print_stdout, clippy::print_stderr, reason = "a program that reports")]
 async fn report(options: Options) -> ExitCode {
     let seed = options.seed.unwrap_or_else(|| Random::system().u64() >> 32);
-    let ended = if options.cluster {
-        run_cluster(&options, seed).await.map(|all| (all.to_string(), 0))
+    let ended = if options.endurance {
+        Box::pin(run_endurance(&options, seed)).await
+    } else if options.cluster {
+        Box::pin(run_cluster(&options, seed)).await.map(|summary| (summary, 0))
     } else {
         run(&options, seed).await.map(|all| (table(&all), all.anomalies))
     };
@@ -103,26 +111,30 @@ fn seed_of_round(seed: u64, number: u64) -> u64 {
 
 /// Ends at the first failed round, and leaves its nodes' folders and logs.
 #[allow(clippy::print_stdout, reason = "a program that reports")]
-async fn run_cluster(options: &Options, seed: u64) -> Result<ClusterCounts> {
+async fn run_cluster(options: &Options, seed: u64) -> Result<String> {
     println!("seed {seed}");
     let until = Instant::now() + options.r#for;
     let load = options.round.unwrap_or(CLUSTER_ROUND);
+    let kind = if options.secured { ClusterKind::Secured } else { ClusterKind::Open };
     let mut all = ClusterCounts::default();
+    let mut silences = SilenceTable::default();
     let mut number = options.first;
     while Instant::now() < until {
         // The same for every round of a world, so that each can be made again.
         let seed_of_world = seed_of_round(seed, number / ROUNDS_OF_A_WORLD * ROUNDS_OF_A_WORLD);
         let name = format!("torture-cluster-{number}");
-        let mut world = ClusterWorld::new(&name, seed_of_world, options.secured).await?;
+        let mut world = ClusterWorld::new(&name, seed_of_world, kind).await?;
         for _ in 0..ROUNDS_OF_A_WORLD {
-            let counts = match world.round(number, seed_of_round(seed, number), load).await {
-                Ok(counts) => counts,
-                Err(error) => {
+            let round = match world.round(number, seed_of_round(seed, number), load).await {
+                Ok(round) if round.anomalies.is_empty() => round,
+                failed => {
+                    let error = failed.map_or_else(|error| error, |round| anyhow!("{round}"));
                     return Err(leave(world, &format!("round {number} of seed {seed}"), error));
                 }
             };
-            println!("round {number:>3}  {counts}");
-            all.add(&counts);
+            println!("round {number:>3}  {round}");
+            all.add(&round.counts);
+            silences.add(&round.silences);
             number += 1;
             if Instant::now() >= until {
                 break;
@@ -140,7 +152,32 @@ async fn run_cluster(options: &Options, seed: u64) -> Result<ClusterCounts> {
     let is_long = load * all.clients.rounds as u32 >= MERGED_WITHIN;
     let has_merged = all.merged_objects > 0 && all.merge_lease_changes > 0;
     ensure!(!is_long || has_merged, "too few merges to show anything: {all}");
-    Ok(all)
+    Ok(format!("{all}\n\n{silences}"))
+}
+
+/// Continues after a failed round, and always leaves the folder. Returns the report, and 1 if the run has failed.
+#[allow(clippy::print_stdout, reason = "a program that reports")]
+async fn run_endurance(options: &Options, seed: u64) -> Result<(String, u64)> {
+    let mut run = Box::pin(Endurance::start(seed)).await?;
+    let report_file = run.folder().join("report.txt");
+    println!("seed {seed}, in {}", run.folder().display());
+    let begin = Instant::now();
+    let load = options.round.unwrap_or(CLUSTER_ROUND);
+    let mut number = options.first;
+    while begin.elapsed() < options.r#for && !run.is_broken() {
+        let round = run.round(number, seed_of_round(seed, number), load).await;
+        let minute = begin.elapsed().as_secs() / 60;
+        println!("round {number:>3}, minute {minute:>3}  {round}\n  {}", run.latest_samples());
+        // For a run that is interrupted. A failure to write it must not end the run.
+        drop(fs::write(&report_file, run.to_string()));
+        number += 1;
+    }
+    let has_passed = run.judge().await;
+    let verdict = if has_passed { "passed" } else { "FAILED" };
+    let report = format!("{run}\n{verdict}: seed {seed}, in {}", run.folder().display());
+    drop(fs::write(&report_file, &report));
+    run.leave();
+    Ok((report, u64::from(!has_passed)))
 }
 
 /// Leaves the folders and logs of a cluster. The error then says where they are, and when it happened.

@@ -5,21 +5,23 @@
 //! franz-go; transactions; a share group; and topics that lose their oldest records. Objects are merged from their first second on. Three
 //! rounds in four use the inline route, with topics of all write classes. A seed repeats the events of a round, not an interleaving.
 //!
-//! After the faults, everything that clients wrote, read and committed is compared with the log. All nodes are
+//! After the faults, every client must be served again in time ([`super::silence`]). Everything that clients wrote, read and committed is compared with the log. All nodes are
 //! killed, and the log is read again, now from the store. It is read for the last time a round later. After the last
 //! round, `ottla fsck` looks at the objects.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::fs::OpenOptions;
+use std::io::Write;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
+use kafka_protocol::messages::MetadataRequest;
 use ottla_env::{Random, delay};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::cluster_faults::FaultyCluster;
+use super::cluster_kind::ClusterKind;
 use super::compacted::CompactedTopic;
 use super::ledger::Ledger;
 use super::libraries::Libraries;
@@ -29,14 +31,18 @@ use super::report::Counts;
 use super::round::{BucketContent, Logs, check_and_delete, check_left};
 use super::round_clients::RoundClients;
 use super::round_history::RoundHistory;
+use super::silence::{ClientKind, ExplainedSilence, SilenceWatch, WatchedClient};
 use super::trimmed::{Trim, TrimmedResult, TrimmedTopic};
 use super::world::CheckedLog;
+use crate::progress::{Progress, StopOnDrop};
+use crate::raw::{RawClient, version};
 use crate::real_clients::{IDEMPOTENT, PLAIN, RealClients};
+use crate::wait::{SOON, Wait};
 use crate::{Scratch, topic};
 
 /// Bytes that pad a record, at most: every byte is merged several times, and read four times.
 const PADDING_MAX: u64 = 2_000;
-/// Anomalies in the error of a round.
+/// Anomalies of a round that are shown.
 const SHOWN: usize = 12;
 /// Time after the last round until merges rest and everything that they leave is deleted: mostly the delay of condemned
 /// objects, twice when replicated time lags.
@@ -111,11 +117,36 @@ impl fmt::Display for ClusterCounts {
     }
 }
 
+/// The result of a round.
+#[derive(Debug, Default)]
+pub struct ClusterRound {
+    /// Its counts.
+    pub counts: ClusterCounts,
+    /// All silences, also those that are anomalies.
+    pub silences: Vec<ExplainedSilence>,
+    /// Everything that was wrong.
+    pub anomalies: Vec<String>,
+}
+
+impl fmt::Display for ClusterRound {
+    /// Lines with the counts, the longest silence and the first anomalies.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.counts)?;
+        if let Some(longest) = self.silences.iter().max_by_key(|silence| silence.length()) {
+            write!(f, "\n  {} silences; the longest: {}", self.silences.len(), longest.summary())?;
+        }
+        if !self.anomalies.is_empty() {
+            write!(f, "\n  {} anomalies:", self.anomalies.len())?;
+        }
+        self.anomalies.iter().take(SHOWN).try_for_each(|anomaly| write!(f, "\n  {anomaly}"))
+    }
+}
+
 /// A cluster under torture. It lasts several rounds, so that nodes find the files of earlier ones.
 pub struct ClusterWorld {
     /// Its folder.
     pub scratch: Scratch,
-    nodes: FaultyCluster,
+    pub(super) nodes: FaultyCluster,
     checked: Vec<CheckedLog>,
     /// Content that the next round reads again and then deletes.
     left: Logs,
@@ -123,9 +154,9 @@ pub struct ClusterWorld {
 
 impl ClusterWorld {
     /// Starts three controllers, six brokers in three zones, and two compactors.
-    pub async fn new(name: &str, seed: u64, is_secured: bool) -> Result<Self> {
+    pub async fn new(name: &str, seed: u64, kind: ClusterKind) -> Result<Self> {
         let scratch = Scratch::new(name)?;
-        let nodes = FaultyCluster::start(&scratch, seed, is_secured).await?;
+        let nodes = FaultyCluster::start(&scratch, seed, kind).await?;
         Ok(Self { scratch, nodes, checked: Vec::new(), left: Logs::new() })
     }
 
@@ -136,19 +167,23 @@ impl ClusterWorld {
     }
 
     /// Runs clients for a time under the faults of a seed, and checks everything that they wrote and read.
-    pub async fn round(&mut self, number: u64, seed: u64, load: Duration) -> Result<ClusterCounts> {
-        let mut counts = ClusterCounts::default();
+    pub async fn round(&mut self, number: u64, seed: u64, load: Duration) -> Result<ClusterRound> {
+        let mut round = ClusterRound::default();
         let plan = Plan::new(seed, StoreKind::S3, load);
-        let plan = Plan { padding_max: plan.padding_max.min(PADDING_MAX), ..plan };
+        let padding_max = plan.padding_max.min(PADDING_MAX);
+        let plan = Plan { padding_max, intensity: self.nodes.kind.intensity(), ..plan };
         let bootstrap = self.nodes.cluster.bootstrap();
-        let clients = ClusterClients::start(&bootstrap, number, &plan).await?;
-        self.nodes.inject_faults(&Random::seeded(seed), load, &mut counts).await?;
-        let mut anomalies = Vec::new();
-        let (history, logs) = clients.finish(&mut counts, &mut anomalies).await?;
+        let clients = Box::pin(ClusterClients::start(&bootstrap, number, &plan)).await?;
+        let watch = SilenceWatch::start(clients.watched.clone());
+        self.nodes.inject_faults(&Random::seeded(seed), load, &mut round.counts).await?;
+        self.explain_silences(&watch, &mut round).await?;
+        drop(watch);
+        let ClusterRound { counts, anomalies, .. } = &mut round;
+        let (history, logs) = Box::pin(clients.finish(counts, anomalies)).await?;
 
         anomalies.extend(check_and_delete(&bootstrap, &self.left).await?);
-        self.nodes.count_snapshots(&mut counts).await?;
-        self.nodes.count_merges(&mut counts).await;
+        self.nodes.count_snapshots(counts).await?;
+        self.nodes.count_merges(counts).await;
         self.nodes.restart_all().await?;
         anomalies.extend(check_left(&bootstrap, &logs, "after all nodes were killed").await?);
         self.left = logs;
@@ -158,12 +193,41 @@ impl ClusterWorld {
             anomalies.extend(log.errors(node));
         }
         if !anomalies.is_empty() {
-            history.write(&self.scratch.path().join("history.jsonl"))?;
-            let shown = anomalies[..anomalies.len().min(SHOWN)].join("\n");
-            bail!("{} anomalies after {counts}:\n{shown}", anomalies.len());
+            history.write(&self.scratch.path().join(format!("history-{number}.jsonl")))?;
         }
         counts.clients.rounds += 1;
-        Ok(counts)
+        Ok(round)
+    }
+
+    /// Waits until the watched clients are served, and adds their silences to a round and to `silences.txt`.
+    pub(super) async fn explain_silences(
+        &self,
+        watch: &SilenceWatch,
+        round: &mut ClusterRound,
+    ) -> Result<()> {
+        watch.until_served().await;
+        let path = self.scratch.path().join("silences.txt");
+        let mut file = OpenOptions::new().create(true).append(true).open(path)?;
+        for silence in watch.take(self.nodes.timeline.changes()) {
+            file.write_all(format!("{silence}\n").as_bytes())?;
+            round.anomalies.extend(silence.failure().map(|_| silence.to_string()));
+            round.silences.push(silence);
+        }
+        Ok(())
+    }
+
+    /// Makes another round possible after one that has ended with an error: no fault and none of its topics remain.
+    pub(super) async fn repair(&mut self) -> Result<()> {
+        self.nodes.repair().await?;
+        self.left.clear();
+        let bootstrap = self.nodes.cluster.bootstrap();
+        for prefix in ["round-", IDEMPOTENT, PLAIN] {
+            let wait = Wait::new("the deletion of a failed round's topics", 2 * SOON);
+            while let Err(error) = delete_topics(&bootstrap, prefix).await {
+                wait.pause().await.context(error)?;
+            }
+        }
+        Ok(())
     }
 
     /// Waits until the bucket only has objects with records, and those in flight (O3). Returns the number of the first.
@@ -206,6 +270,18 @@ async fn mix_routes(bootstrap: &str, number: u64) -> Result<()> {
     Ok(())
 }
 
+/// Deletes all topics whose names have a prefix.
+pub(super) async fn delete_topics(bootstrap: &str, prefix: &str) -> Result<()> {
+    let request = MetadataRequest::default().with_topics(None);
+    let all = RawClient::connect(bootstrap).await?.call(version::METADATA, &request).await?;
+    for name in all.topics.into_iter().filter_map(|topic| topic.name) {
+        if name.starts_with(prefix) {
+            topic::delete(bootstrap, &name).await?;
+        }
+    }
+    Ok(())
+}
+
 /// All clients of a round.
 struct ClusterClients {
     bootstrap: String,
@@ -215,39 +291,48 @@ struct ClusterClients {
     ledger: Ledger,
     queue: TorturedQueue,
     trimmed: Vec<JoinHandle<Result<TrimmedResult>>>,
-    stop: Arc<AtomicBool>,
+    stop: StopOnDrop,
+    /// All but the libraries: their programs report only at their end.
+    watched: Vec<WatchedClient>,
 }
 
 impl ClusterClients {
     async fn start(bootstrap: &str, number: u64, plan: &Plan) -> Result<Self> {
         let round = RoundClients::start(bootstrap, number, plan).await?;
-        let real = RealClients::start(bootstrap).await?;
-        let libraries = Libraries::start(bootstrap, number, &plan.codecs, plan.load).await?;
-        let stop = Arc::new(AtomicBool::new(false));
+        let real = RealClients::start_sending(bootstrap, plan.intensity.sending()).await?;
+        let libraries = Libraries::start(bootstrap, number, plan).await?;
+        let stop = StopOnDrop::default();
+        let mut watched = round.watched.clone();
+        let mut watch = |name: &str, kind, progress: &Progress| {
+            watched.push(WatchedClient::new(name, kind, progress));
+            progress.clone()
+        };
+        let topic_name = |name: &str| format!("round-{number}-{name}");
         let mut trimmed = Vec::new();
         for (name, trim) in [("deleted", Trim::Deletion), ("expired", Trim::Retention)] {
-            let random = Random::seeded(plan.seed);
-            let name = format!("round-{number}-{name}");
-            let topic = TrimmedTopic::create(bootstrap, name, trim, random).await?;
-            trimmed.push(tokio::spawn(topic.run(stop.clone())));
+            let topic = TrimmedTopic::create(bootstrap, topic_name(name), trim, plan).await?;
+            let progress =
+                watch(&format!("{name} records"), ClientKind::Plain, &Progress::default());
+            trimmed.push(tokio::spawn(topic.run(stop.flag(), progress)));
         }
         let compacted =
-            CompactedTopic::create(bootstrap, format!("round-{number}-compacted"), plan.seed)
-                .await?;
-        trimmed.push(tokio::spawn(compacted.run(stop.clone())));
-        let ledger =
-            Ledger::start(bootstrap, format!("round-{number}-ledger"), plan.seed, &stop).await?;
-        let queue = TorturedQueue::start(
-            bootstrap,
-            format!("round-{number}-queue"),
-            plan.seed,
-            &stop,
-            None,
-        )
-        .await?;
+            CompactedTopic::create(bootstrap, topic_name("compacted"), plan.seed).await?;
+        let progress = watch("compacted topic", ClientKind::Plain, &Progress::default());
+        trimmed.push(tokio::spawn(compacted.run(stop.flag(), progress)));
+        let flag = stop.flag();
+        let ledger = Ledger::start(bootstrap, topic_name("ledger"), plan, &flag).await?;
+        let queue =
+            TorturedQueue::start(bootstrap, topic_name("queue"), plan.seed, &flag, None).await?;
         mix_routes(bootstrap, number).await?;
+        for (topic, progress) in real.produced() {
+            watch(&format!("producer of {topic}"), ClientKind::Plain, &progress);
+        }
+        watch("steady group", ClientKind::Group, real.consumed());
+        watch("transactions", ClientKind::Stateful, &ledger.committed);
+        watch("committed reader", ClientKind::Stateful, &ledger.followed);
+        watch("share group", ClientKind::Stateful, queue.progress());
         let bootstrap = bootstrap.to_owned();
-        Ok(Self { bootstrap, round, real, libraries, ledger, queue, trimmed, stop })
+        Ok(Self { bootstrap, round, real, libraries, ledger, queue, trimmed, stop, watched })
     }
 
     /// Ends the clients after all faults. Returns the history, and the content of all topics that keep theirs.
@@ -256,7 +341,7 @@ impl ClusterClients {
         counts: &mut ClusterCounts,
         anomalies: &mut Vec<String>,
     ) -> Result<(RoundHistory, Logs)> {
-        self.stop.store(true, Ordering::SeqCst);
+        drop(self.stop);
         for topic in self.trimmed {
             let result = topic.await?.context("a topic that is trimmed")?;
             anomalies.extend(result.anomalies);

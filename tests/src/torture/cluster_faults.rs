@@ -1,39 +1,28 @@
 //! The faults of a cluster under torture: of its nodes, of the network between them, and of its store.
 
-use std::fs::File;
-use std::io::Write;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use ottla_env::{Clock, Random, delay};
+use ottla_env::{Random, delay};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::cluster::ClusterCounts;
-use super::cluster_network::{BROKERS, COMPACTORS, CONTROLLERS, ClusterNetwork, ZONES, zone_of};
+use super::cluster_kind::ClusterKind;
+use super::cluster_network::{
+    BROKERS, COMPACTORS, CONTROLLERS, ClusterNetwork, ZONE_NAMES, name_of, zone_of,
+};
 use super::merge_counts::SeenMerges;
-use super::plan::{RESTART_PAUSE, StoreEvent, fault_rates, log_settings, pick};
+use super::plan::{RESTART_PAUSE, StoreEvent, fault_rates, pick};
 use super::secured::ClusterSecurity;
 use super::store::FaultyStore;
+use super::timeline::{FaultTimeline, PresentFaults};
 use crate::Scratch;
 use crate::cluster::Cluster;
 use crate::ottla::Ottla;
-use crate::s3_server::S3Software;
 
-/// The names of the zones.
-const ZONE_NAMES: [&str; ZONES] = ["a", "b", "c"];
-/// Settings for merges and deletions that begin early and never rest.
-const HASTY: [(&str, &str); 6] = [
-    ("OTTLA__MERGE__AGE", "1s"),
-    ("OTTLA__MERGE__INTERVAL", "300ms"),
-    ("OTTLA__SWEEP__INTERVAL", "1s"),
-    // Longer than the metadata of a broker that is cut off or frozen can be out of date.
-    ("OTTLA__SWEEP__CONDEMNED_DELAY", "60s"),
-    ("OTTLA__SWEEP__ORPHAN_AGE", "3s"),
-    ("OTTLA__SWEEP__SHARE_PERCENT", "100"),
-];
-/// Share of the worlds that have MinIO, which takes more of the machine than versitygw.
-const MINIO_SHARE: f64 = 0.3;
 /// Time between two looks at what is away.
 const STEP: Duration = Duration::from_millis(100);
 /// Time between two looks at the merges. A process that is killed takes those since the last one with it.
@@ -45,7 +34,9 @@ const CALM: Duration = Duration::from_secs(2);
 /// Time until a learner has nearly all entries, at most.
 const PROMOTED_WITHIN: Duration = Duration::from_secs(30);
 /// The time that a client has to give up: librdkafka's `message.timeout.ms` is five minutes.
-const AWAY_MAX: Duration = Duration::from_secs(15);
+pub(super) const AWAY_MAX: Duration = Duration::from_secs(15);
+/// Time for the exit of a stopped node, beyond that of its fault.
+const EXIT_WITHIN: Duration = Duration::from_secs(60);
 /// The time for which a compactor is frozen: another one has its leases for long when it goes on.
 const COMPACTOR_FROZEN: Duration = Duration::from_secs(60);
 
@@ -70,51 +61,32 @@ pub(super) struct FaultyCluster {
     network: ClusterNetwork,
     store: FaultyStore,
     merges: SeenMerges,
-    timeline: FaultTimeline,
-}
-
-/// A file that says since when which faults lasted, in the time of the nodes' logs.
-struct FaultTimeline {
-    file: File,
-    clock: Clock,
-    last: String,
-}
-
-impl FaultTimeline {
-    fn create(scratch: &Scratch) -> Result<Self> {
-        let file = File::create(scratch.path().join("faults.txt"))?;
-        Ok(Self { file, clock: Clock::system(), last: String::new() })
-    }
-
-    /// Adds a line when these are other faults than before.
-    fn note(&mut self, faults: String) -> Result<()> {
-        if faults != self.last {
-            let ms = self.clock.now().0;
-            let (hours, minutes, seconds) =
-                (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
-            writeln!(self.file, "{hours:02}:{minutes:02}:{seconds:02}.{:03} {faults}", ms % 1_000)?;
-            self.last = faults;
-        }
-        Ok(())
-    }
+    pub(super) kind: ClusterKind,
+    pub(super) timeline: FaultTimeline,
+    /// The present processes of the nodes, by their places.
+    pub(super) processes: watch::Sender<BTreeMap<usize, u32>>,
+    /// Not set in an open cluster.
+    pub(super) security: Option<Arc<ClusterSecurity>>,
 }
 
 impl FaultyCluster {
     /// Starts all nodes.
-    pub(super) async fn start(scratch: &Scratch, seed: u64, is_secured: bool) -> Result<Self> {
-        let security = is_secured.then(|| ClusterSecurity::new(scratch)).transpose()?.map(Arc::new);
+    pub(super) async fn start(scratch: &Scratch, seed: u64, kind: ClusterKind) -> Result<Self> {
+        let is_secured = kind != ClusterKind::Open;
+        let security = is_secured
+            .then(|| ClusterSecurity::new(scratch, kind.intensity()))
+            .transpose()?
+            .map(Arc::new);
         let random = Random::seeded(seed);
-        let software =
-            if random.chance(MINIO_SHARE) { S3Software::Minio } else { S3Software::Versitygw };
+        let software = kind.store(&random);
         let store =
             FaultyStore::start(scratch, software, &ZONE_NAMES.map(|_| random.u64())).await?;
         let mut network = ClusterNetwork::new(&random);
-        let log = log_settings(&random);
+        let settings = kind.settings(&random);
         let mut prepare = |place: usize, node: Ottla| {
             let node = network.connect_node(node)?.on_s3_at(&store.endpoint(zone_of(place)));
             let node = security.iter().fold(node, |node, security| security.secure(node));
-            let settings = HASTY.iter().chain(&log);
-            anyhow::Ok(settings.fold(node, |node, (name, value)| node.env(name, value)))
+            anyhow::Ok(settings.iter().fold(node, |node, (name, value)| node.env(name, value)))
         };
         let zones: Vec<&str> = (0..BROKERS).map(|place| ZONE_NAMES[zone_of(place)]).collect();
         let mut cluster = Cluster::with_nodes(scratch, CONTROLLERS, &zones, &mut prepare)?;
@@ -122,21 +94,26 @@ impl FaultyCluster {
             cluster = cluster.with_compactor(scratch, |node| prepare(place, node))?;
         }
         let brokers = cluster.brokers.into_iter().enumerate();
-        let brokers = brokers
-            .map(|(number, broker)| network.connect_clients(number, broker, security.clone()));
+        let brokers = brokers.map(|(number, broker)| {
+            network.connect_clients(number, kind.with_listeners(broker)?, security.clone())
+        });
         cluster.brokers = brokers.collect::<Result<_>>()?;
         let nodes = cluster.nodes().count();
-        let (away, started) = (vec![None; nodes], vec![Instant::now(); nodes]);
-        let mut timeline = FaultTimeline::create(scratch)?;
-        timeline.note(format!(
-            "{}, delays between zones: {:?}",
-            software.name(),
-            network.delays()
-        ))?;
-        let merges = SeenMerges::default();
-        let mut all = Self { cluster, away, started, network, store, merges, timeline };
+        let heading = format!("{}, delays between zones: {:?}", software.name(), network.delays());
+        let mut all = Self {
+            cluster,
+            away: vec![None; nodes],
+            started: vec![Instant::now(); nodes],
+            network,
+            store,
+            merges: SeenMerges::default(),
+            kind,
+            timeline: FaultTimeline::create(scratch, &heading)?,
+            processes: watch::Sender::default(),
+            security,
+        };
         all.start_nodes().await?;
-        if let Some(security) = security {
+        if let Some(security) = &all.security {
             security.create_tenant(&all.cluster.brokers[0]).await?;
         }
         Ok(all)
@@ -153,22 +130,30 @@ impl FaultyCluster {
     fn note_processes(&mut self) {
         let nodes = self.cluster.nodes().enumerate();
         let processes = nodes.filter_map(|(at, node)| Some((at, node.process().ok()?.id().ok()?)));
-        self.network.set_processes(processes.collect());
+        self.processes.send_replace(processes.collect());
+        self.network.set_processes(self.processes.borrow().clone());
     }
 
-    /// Notes all present faults. Nodes are named by their place in [`Cluster::nodes`].
+    /// Notes all present faults in the timeline.
     fn note_faults(&mut self) -> Result<()> {
-        let name = |away: &Away| match away {
-            Away::Ended(_) => "ended",
-            Away::Frozen(_) => "frozen",
-            Away::Draining(_) => "draining",
-        };
-        let away = self.away.iter().enumerate();
-        let away: Vec<String> = away
-            .filter_map(|(place, away)| Some(format!("{place} {}", name(away.as_ref()?))))
-            .collect();
-        let (network, store) = (self.network.faults(), self.store.fault());
-        self.timeline.note(format!("nodes: {}; {network}; store: {store:?}", away.join(", ")))
+        let mut present = PresentFaults::default();
+        for (place, away) in self.away.iter().enumerate() {
+            let state = match away {
+                None => continue,
+                Some(Away::Ended(_)) => "down",
+                Some(Away::Frozen(_)) => "frozen",
+                Some(Away::Draining(_)) => "stopped",
+            };
+            let is_compactor = place >= CONTROLLERS + BROKERS;
+            let names = if is_compactor { &mut present.of_compactors } else { &mut present.names };
+            names.push(format!("{} {state}", name_of(place)));
+        }
+        present.names.extend(self.network.faults());
+        present.names.extend(self.store.fault_name());
+        let running = (0..self.away.len()).filter(|place| self.away[*place].is_none()).collect();
+        let of_store = self.store.fails_everywhere().then_some("no store");
+        present.outage = self.network.outage(&running).or(of_store);
+        self.timeline.note(present)
     }
 
     /// Lets things fail for this time. Then all nodes run, and reach each other and the store.
@@ -185,6 +170,7 @@ impl FaultyCluster {
         let mut next_look = next;
         while Instant::now() < end {
             self.bring_back(Instant::now(), counts).await?;
+            self.note_faults()?;
             if Instant::now() >= next_look {
                 self.count_merges(counts).await;
                 next_look = Instant::now() + MERGES_COUNTED_EVERY;
@@ -197,14 +183,20 @@ impl FaultyCluster {
             delay(STEP).await;
         }
         self.heal(counts).await?;
-        self.note_faults()?;
         counts.clients.store_faults += self.store.faults() - faults_before;
         Ok(())
     }
 
     /// Ends all faults.
     async fn heal(&mut self, counts: &mut ClusterCounts) -> Result<()> {
-        self.bring_back(Instant::now() + 2 * COMPACTOR_FROZEN, counts).await?;
+        loop {
+            self.bring_back(Instant::now() + 2 * COMPACTOR_FROZEN, counts).await?;
+            self.note_faults()?;
+            if self.away.iter().all(Option::is_none) {
+                break;
+            }
+            delay(STEP).await;
+        }
         // A start that began while the store had a fault may end now, once for each node. Its next one must not.
         let mut may_end = vec![true; self.away.len()];
         while let Err(error) = self.start_nodes().await {
@@ -214,9 +206,23 @@ impl FaultyCluster {
             }
             counts.clients.refused_starts += 1;
         }
-        // Also those that had ended by themselves a moment ago.
-        self.away.fill(None);
         Ok(())
+    }
+
+    /// Ends all faults after an error, which may have left a node in any state.
+    pub(super) async fn repair(&mut self) -> Result<()> {
+        for (node, away) in self.cluster.nodes().zip(&mut self.away) {
+            *away = match *away {
+                _ if node.check_running().is_err() => Some(Away::Ended(Instant::now())),
+                Some(Away::Draining(_)) => {
+                    node.kill().await?;
+                    Some(Away::Ended(Instant::now()))
+                }
+                Some(Away::Ended(_)) => None,
+                other => other,
+            };
+        }
+        self.heal(&mut ClusterCounts::default()).await
     }
 
     /// Adds the snapshots of the present controllers.
@@ -245,12 +251,14 @@ impl FaultyCluster {
         }
     }
 
-    /// `kill -9` of all nodes at the same time, and their start.
+    /// `kill -9` of all nodes but the spared ones at the same time, and their start.
     pub(super) async fn restart_all(&mut self) -> Result<()> {
-        for node in self.cluster.nodes() {
-            node.kill().await?;
-        }
-        self.merges = SeenMerges::default();
+        let mut uncounted = ClusterCounts::default();
+        self.kill_all(Instant::now(), &mut uncounted).await?;
+        self.note_faults()?;
+        self.merges.forget_holder();
+        self.bring_back(Instant::now(), &mut uncounted).await?;
+        self.note_faults()?;
         self.start_nodes().await.context("after the kill of all nodes")
     }
 
@@ -268,7 +276,12 @@ impl FaultyCluster {
                     continue;
                 }
                 Some(Away::Draining(until)) if until <= now => {
-                    let status = node.wait_for_exit().await.context("a drain")?;
+                    // A wait here would prolong all other faults, and the drain may need their end.
+                    if node.process()?.check_running().is_ok() {
+                        ensure!(until.elapsed() < EXIT_WITHIN, "{} does not stop", name_of(place));
+                        continue;
+                    }
+                    let status = node.wait_for_exit().await?;
                     // SIGTERM itself ends a process that has only just begun.
                     let is_clean = status.success() || status.code().is_none();
                     let is_excused = !self.store.health().was_healthy_since(self.started[place]);
@@ -282,7 +295,7 @@ impl FaultyCluster {
                     let status = node.wait_for_exit().await?;
                     // A start needs the store.
                     if self.store.health().was_healthy_since(self.started[place]) {
-                        bail!("node {place} ended by itself: {status}");
+                        bail!("{} ended by itself: {status}", name_of(place));
                     }
                     counts.clients.refused_starts += 1;
                     self.away[place] = Some(Away::Ended(Instant::now() + RESTART_PAUSE));
@@ -307,7 +320,7 @@ impl FaultyCluster {
         let at = random.below(self.away.len() as u64) as usize;
         match random.below(36) {
             0 if self.away.contains(&None) => self.kill_all(until, counts).await,
-            1 if at < CONTROLLERS => self.lose_disk(at, counts).await,
+            1 if at < CONTROLLERS && !self.kind.spares(at) => self.lose_disk(at, counts).await,
             2..4 => {
                 let compactor = self.away.len() - 1 - at % COMPACTORS;
                 self.freeze(compactor, Instant::now() + COMPACTOR_FROZEN, counts).await
@@ -332,6 +345,7 @@ impl FaultyCluster {
                 };
                 self.store.begin_fault(event, &mut counts.clients).await.map(drop)
             }
+            14..22 | 31.. if self.kind.spares(at) => self.freeze(at, until, counts).await,
             14..22 if self.away[at].is_none() => {
                 self.node(at)?.kill().await?;
                 self.away[at] = Some(Away::Ended(until));
@@ -372,13 +386,19 @@ impl FaultyCluster {
         Ok(())
     }
 
+    /// Kills all nodes, and freezes the spared ones.
     async fn kill_all(&mut self, until: Instant, counts: &mut ClusterCounts) -> Result<()> {
-        for (node, away) in self.cluster.nodes().zip(&mut self.away) {
-            if !matches!(away, Some(Away::Ended(_))) {
-                node.kill().await?;
+        for at in 0..self.away.len() {
+            if self.kind.spares(at) {
+                self.freeze(at, until, counts).await?;
+                self.away[at] = Some(Away::Frozen(until));
+                continue;
+            }
+            if !matches!(self.away[at], Some(Away::Ended(_))) {
+                self.node(at)?.kill().await?;
                 counts.clients.kills += 1;
             }
-            *away = Some(Away::Ended(until));
+            self.away[at] = Some(Away::Ended(until));
         }
         counts.blackouts += 1;
         Ok(())
@@ -396,6 +416,9 @@ impl FaultyCluster {
             }
             delay(STEP).await;
         };
+        // It is no voter until its promotion.
+        self.away[at] = Some(Away::Ended(begin));
+        self.note_faults()?;
         let node = &mut self.cluster.controllers[at];
         node.kill().await?;
         std::fs::remove_dir_all(node.data())?;
@@ -411,6 +434,7 @@ impl FaultyCluster {
             ensure!(begin.elapsed() < PROMOTED_WITHIN, "controller {}: {error:#}", at + 1);
             delay(STEP).await;
         }
+        self.away[at] = None;
         counts.lost_disks += 1;
         Ok(())
     }

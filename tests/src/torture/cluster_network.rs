@@ -21,6 +21,8 @@ use crate::ottla::Ottla;
 
 /// Zones.
 pub(super) const ZONES: usize = 3;
+/// Their names.
+pub(super) const ZONE_NAMES: [&str; ZONES] = ["a", "b", "c"];
 /// Nodes that are controllers.
 pub(super) const CONTROLLERS: usize = 3;
 /// Nodes that are brokers.
@@ -39,6 +41,19 @@ pub(super) fn zone_of(place: usize) -> usize {
     place % ZONES
 }
 
+/// The name of a node and of its log, by its place.
+pub(super) fn name_of(place: usize) -> String {
+    match place.checked_sub(FIRST_BROKER) {
+        None => format!("controller-{}", place + 1),
+        Some(broker) if broker < BROKERS => format!("broker-{}", 11 + broker),
+        Some(broker) => format!("compactor-{}", 31 + broker - BROKERS),
+    }
+}
+
+fn names_of(places: &BTreeSet<usize>) -> String {
+    places.iter().map(|place| name_of(*place)).collect::<Vec<_>>().join(", ")
+}
+
 /// The bytes that wait at a cut between some nodes and the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Direction {
@@ -47,6 +62,17 @@ enum Direction {
     ToOthers,
     /// The others are not heard.
     FromOthers,
+}
+
+impl Direction {
+    /// The words for a cut of these from others.
+    fn describe(self, some: &str, others: &str) -> String {
+        match self {
+            Self::Both => format!("cut between {some} and {others}"),
+            Self::ToOthers => format!("cut from {some} to {others}"),
+            Self::FromOthers => format!("cut from {others} to {some}"),
+        }
+    }
 }
 
 const DIRECTIONS: [Direction; 3] = [Direction::Both, Direction::ToOthers, Direction::FromOthers];
@@ -58,6 +84,13 @@ struct NodeCut {
     some: BTreeSet<usize>,
     others: BTreeSet<usize>,
     direction: Direction,
+}
+
+impl NodeCut {
+    fn parts(&self, one: usize, other: usize) -> bool {
+        let is_across = |from, to| self.some.contains(from) && self.others.contains(to);
+        is_across(&one, &other) || is_across(&other, &one)
+    }
 }
 
 /// A cut between brokers, by their places, and all clients.
@@ -158,11 +191,34 @@ impl ClusterNetwork {
     }
 
     /// The present cuts.
-    pub(super) fn faults(&self) -> String {
-        let nodes = self.cut.as_ref().map(|cut| (&cut.some, &cut.others, cut.direction));
+    pub(super) fn faults(&self) -> Vec<String> {
+        let nodes = self.cut.as_ref().map(|NodeCut { some, others, direction, .. }| {
+            let others = if others.len() == 1 { &names_of(others) } else { "the others" };
+            direction.describe(&names_of(some), others)
+        });
         let clients = self.client_cut.borrow();
-        let clients = clients.as_ref().map(|cut| (&cut.brokers, cut.direction));
-        format!("cut: {nodes:?}; cut from clients: {clients:?}")
+        let clients =
+            clients.as_ref().map(|cut| cut.direction.describe(&names_of(&cut.brokers), "clients"));
+        nodes.into_iter().chain(clients).collect()
+    }
+
+    /// The reason why these nodes, by their places, cannot serve clients across the present cuts.
+    pub(super) fn outage(&self, running: &BTreeSet<usize>) -> Option<&'static str> {
+        let reaches = |one: usize, other: &usize| {
+            one != *other && !self.cut.as_ref().is_some_and(|cut| cut.parts(one, *other))
+        };
+        let controllers = || running.range(..CONTROLLERS);
+        let has_majority = |one: &&usize| controllers().any(|other| reaches(**one, other));
+        let leaders: Vec<&usize> = controllers().filter(has_majority).collect();
+        let client_cut = self.client_cut.borrow();
+        let serves = |broker: &usize| {
+            leaders.iter().any(|leader| reaches(*broker, leader))
+                && !client_cut.as_ref().is_some_and(|cut| cut.brokers.contains(broker))
+        };
+        if leaders.is_empty() {
+            return Some("no quorum");
+        }
+        (!running.range(FIRST_BROKER..FIRST_BROKER + BROKERS).any(serves)).then_some("no broker")
     }
 
     /// Whether nodes are cut off from others.
@@ -237,5 +293,27 @@ impl ClusterNetwork {
             Direction::ToOthers => vec![Cut { from: some, to: others }],
             Direction::FromOthers => vec![Cut { from: others, to: some }],
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_outage_is_the_lack_of_a_quorum_or_of_a_broker_between_it_and_the_clients() {
+        let mut network = ClusterNetwork::new(&Random::seeded(1));
+        let until = Instant::now();
+        let direction = Direction::ToOthers;
+        let (some, others) = (0..FIRST_BROKER + BROKERS).partition(|place| zone_of(*place) == 0);
+        network.cut = Some(NodeCut { until, some, others, direction });
+        network.client_cut.send_replace(Some(ClientCut { until, brokers: [4].into(), direction }));
+        for (running, outage) in [
+            (&[1, 2, 5][..], None),
+            (&[0, 1, 5], Some("no quorum")),
+            (&[0, 1, 2, 3, 4], Some("no broker")),
+        ] {
+            assert_eq!(network.outage(&running.iter().copied().collect()), outage, "{running:?}");
+        }
     }
 }

@@ -11,6 +11,7 @@ use ottla_test_kit::keyed;
 use tokio::time::Instant;
 
 use super::trimmed::TrimmedResult;
+use crate::progress::Progress;
 use crate::raw::next_broker;
 use crate::topic;
 use crate::wait::Wait;
@@ -49,12 +50,19 @@ impl CompactedTopic {
         })
     }
 
-    /// Writes and reads until `stop` is set.
-    pub(super) async fn run(mut self, stop: Arc<AtomicBool>) -> Result<TrimmedResult> {
+    /// Writes and reads until `stop` is set. `progress` counts the acknowledged writes.
+    pub(super) async fn run(
+        mut self,
+        stop: Arc<AtomicBool>,
+        progress: Progress,
+    ) -> Result<TrimmedResult> {
         while !stop.load(Ordering::SeqCst) {
             delay(self.random.jitter(PACE)).await;
-            let step =
-                if self.random.chance(0.1) { self.check().await } else { self.write().await };
+            let step = if self.random.chance(0.1) {
+                self.check().await
+            } else {
+                self.write().await.inspect(|()| progress.note())
+            };
             // Any error can be that of a broker that is away.
             if step.is_err() {
                 next_broker(&mut self.bootstrap);

@@ -14,7 +14,9 @@ use rdkafka::{Offset, TopicPartitionList};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::plan::Plan;
 use crate::committed::{self, CommittedReader, client_config};
+use crate::progress::Progress;
 use crate::topic;
 
 const PARTITIONS: i32 = 3;
@@ -42,6 +44,10 @@ pub(super) struct Ledger {
     topic: String,
     workers: Vec<JoinHandle<Result<Ends>>>,
     follower: JoinHandle<Result<Vec<Vec<String>>>>,
+    /// The commits of all workers.
+    pub(super) committed: Progress,
+    /// The polls of the follower with new records.
+    pub(super) followed: Progress,
 }
 
 struct Worker {
@@ -49,15 +55,19 @@ struct Worker {
     topic: String,
     number: usize,
     random: Random,
+    pace: Duration,
     stop: Arc<AtomicBool>,
     ends: Ends,
+    committed: Progress,
 }
 
 impl Worker {
     fn run(mut self) -> Ends {
         while !self.stop.load(Ordering::SeqCst) {
             // Any error can be that of a node that is away.
-            drop(self.work());
+            if let Err(error) = self.work() {
+                self.committed.note_error(format!("{error:#}"));
+            }
         }
         self.ends
     }
@@ -102,8 +112,9 @@ impl Worker {
             self.ends.insert(value.clone(), End::Unknown);
             producer.commit_transaction(TIMEOUT)?;
             self.ends.insert(value, End::Committed);
+            self.committed.note();
             step += 1;
-            consumer.poll(self.random.jitter(PACE));
+            consumer.poll(self.random.jitter(self.pace));
         }
     }
 }
@@ -113,27 +124,37 @@ impl Ledger {
     pub(super) async fn start(
         bootstrap: &str,
         topic: String,
-        seed: u64,
+        plan: &Plan,
         stop: &Arc<AtomicBool>,
     ) -> Result<Self> {
         topic::create(bootstrap, &topic, PARTITIONS).await?;
+        let committed = Progress::default();
         let start = |number: usize| {
             let (bootstrap, topic, stop) = (bootstrap.to_owned(), topic.clone(), stop.clone());
-            let random = Random::seeded(seed.wrapping_add(number as u64));
-            let worker = Worker { bootstrap, topic, number, random, stop, ends: Ends::new() };
+            let random = Random::seeded(plan.seed.wrapping_add(number as u64));
+            let committed = committed.clone();
+            let ends = Ends::new();
+            let pace = plan.intensity.pace(PACE);
+            let worker = Worker { bootstrap, topic, number, random, pace, stop, ends, committed };
             tokio::spawn(async { Ok(ottla_env::spawn_blocking(|| worker.run()).await?) })
         };
         let workers = (0..WORKERS).map(start).collect();
         let (mut reader, stop) =
             (CommittedReader::start(bootstrap, &topic, PARTITIONS)?, stop.clone());
+        let followed = Progress::default();
+        let progress = followed.clone();
         let follower = tokio::spawn(async move {
+            let mut seen = 0;
             while !stop.load(Ordering::SeqCst) {
                 delay(PACE).await;
-                reader.poll()?;
+                let before = std::mem::replace(&mut seen, reader.poll()?);
+                if seen > before {
+                    progress.note();
+                }
             }
             Ok(reader.values)
         });
-        Ok(Self { bootstrap: bootstrap.to_owned(), topic, workers, follower })
+        Ok(Self { bootstrap: bootstrap.to_owned(), topic, workers, follower, committed, followed })
     }
 
     /// Checks the topic and deletes it. Returns the number of acknowledged commits.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::task::JoinHandle;
 
+use super::plan::Plan;
 use super::round::Logs;
 use crate::driver::{Client, Read, Write};
 use crate::topic;
@@ -30,27 +31,22 @@ struct LibraryPair {
 }
 
 impl Libraries {
-    /// Creates the topics and starts the programs, which write for this time.
-    pub(super) async fn start(
-        bootstrap: &str,
-        number: u64,
-        codecs: &[&'static str],
-        load: Duration,
-    ) -> Result<Self> {
-        let count = (load.as_millis() / PAUSE.as_millis()) as u64;
+    /// Creates the topics and starts the programs, which write for the time of the plan.
+    pub(super) async fn start(bootstrap: &str, number: u64, plan: &Plan) -> Result<Self> {
+        let pause = plan.intensity.pace(PAUSE);
+        let count = (plan.load.as_millis() / pause.as_millis()) as u64;
         let mut pairs = Vec::new();
-        for ((writer, reader), &codec) in PAIRS.into_iter().zip(codecs) {
+        for ((writer, reader), &codec) in PAIRS.into_iter().zip(&plan.codecs) {
             let topic = format!("round-{number}-{}", writer.name());
             topic::create(bootstrap, &topic, PARTITIONS as i32).await?;
             let (brokers, name) = (bootstrap.to_owned(), topic.clone());
-            let writing =
-                tokio::spawn(
-                    async move { writer.produce(&write(&brokers, &name, codec, count)).await },
-                );
+            let writing = tokio::spawn(async move {
+                writer.produce(&write(&brokers, &name, codec, count, pause)).await
+            });
             let (brokers, name) = (bootstrap.to_owned(), topic.clone());
             let reading = tokio::spawn(async move {
                 // An idempotent producer writes each record once, in order: the offsets are known.
-                let expected = write(&brokers, &name, codec, count).report();
+                let expected = write(&brokers, &name, codec, count, pause).report();
                 let all = Read { bootstrap: &brokers, topic: &name, partitions: PARTITIONS, count };
                 let read = reader.group(&all, &format!("readers-of-{name}")).await?;
                 let differs = read != expected;
@@ -75,7 +71,21 @@ impl Libraries {
     }
 }
 
-fn write<'a>(bootstrap: &'a str, topic: &'a str, codec: &'a str, count: u64) -> Write<'a> {
-    let (partitions, seed, idempotent, pause) = (PARTITIONS, 1, true, PAUSE);
-    Write { bootstrap, topic, partitions, count, seed, codec, idempotent, pause }
+fn write<'a>(
+    bootstrap: &'a str,
+    topic: &'a str,
+    codec: &'a str,
+    count: u64,
+    pause: Duration,
+) -> Write<'a> {
+    Write {
+        bootstrap,
+        topic,
+        partitions: PARTITIONS,
+        count,
+        seed: 1,
+        codec,
+        idempotent: true,
+        pause,
+    }
 }

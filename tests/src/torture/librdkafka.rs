@@ -14,8 +14,10 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::{DeliveryResult, Message};
 use rdkafka::producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer};
 
+use super::plan::Intensity;
 use crate::history::{Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
+use crate::progress::Progress;
 use crate::real_clients::IDEMPOTENT_LINGER;
 use crate::wait::{SOON, within};
 
@@ -47,10 +49,14 @@ pub struct LibrdkafkaProducer {
     pub codec: &'static str,
     /// Bytes that pad a record, at most.
     pub padding_max: u64,
+    /// Its pace.
+    pub intensity: Intensity,
     /// Seed of its random choices.
     pub seed: u64,
     /// Set when the producer has to end.
     pub stop: Arc<AtomicBool>,
+    /// Counts its acknowledged records.
+    pub progress: Progress,
 }
 
 /// The history of a producer.
@@ -71,12 +77,15 @@ struct DeliveriesState {
     complaints: Vec<String>,
 }
 
-#[derive(Clone, Default)]
-struct Deliveries(Arc<Mutex<DeliveriesState>>);
+#[derive(Clone)]
+struct Deliveries {
+    state: Arc<Mutex<DeliveriesState>>,
+    progress: Progress,
+}
 
 impl Deliveries {
     fn with<T>(&self, change: impl FnOnce(&mut DeliveriesState) -> T) -> T {
-        change(&mut self.0.lock())
+        change(&mut self.state.lock())
     }
 }
 
@@ -84,7 +93,9 @@ impl ClientContext for Deliveries {
     /// The log stays silent: connections break all the time, and each would be a line.
     fn log(&self, _: RDKafkaLogLevel, _: &str, _: &str) {}
 
-    fn error(&self, _: KafkaError, _: &str) {}
+    fn error(&self, _: KafkaError, reason: &str) {
+        self.progress.note_error(reason.to_owned());
+    }
 }
 
 impl ProducerContext for Deliveries {
@@ -97,6 +108,9 @@ impl ProducerContext for Deliveries {
             // The library may have sent the record before its time-out.
             Err(_) => AttemptOutcome::Unknown,
         };
+        if result.is_ok() {
+            self.progress.note();
+        }
         self.with(|state| {
             if let Some(partition) = state.outstanding.remove(&number) {
                 state.outcomes.insert(*number, (partition, outcome));
@@ -108,7 +122,7 @@ impl ProducerContext for Deliveries {
 impl LibrdkafkaProducer {
     /// Writes until `stop` is set, then waits until everything is delivered.
     pub async fn write(self) -> Result<ProducerHistory> {
-        let deliveries = Deliveries::default();
+        let deliveries = Deliveries { state: Arc::default(), progress: self.progress.clone() };
         let is_idempotent = self.kind == ProducerKind::Idempotent;
         let linger = if is_idempotent { IDEMPOTENT_LINGER } else { LINGER };
         let producer: ThreadedProducer<Deliveries> = ClientConfig::new()
@@ -122,7 +136,8 @@ impl LibrdkafkaProducer {
         let random = Random::seeded(self.seed);
         let mut number = 0;
         while !self.stop.load(Ordering::SeqCst) {
-            delay(random.jitter(PACE)).await;
+            delay(random.jitter(self.intensity.pace(PACE))).await;
+            self.intensity.sending().until_next_burst(&producer, &self.stop).await;
             let burst = (1 + random.below(BURST_MAX)).min(1 + BURST_BYTES / self.padding_max);
             for _ in 0..burst {
                 self.send(&producer, &deliveries, &random, number);

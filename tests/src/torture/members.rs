@@ -18,8 +18,10 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::LogicalClock;
+use super::plan::Plan;
 use crate::history::groups::{Commit, GroupHistory, PartitionAssignment};
 use crate::history::reads::id_of;
+use crate::progress::{Progress, StopOnDrop};
 use crate::real_clients::CLOSED_WITHIN;
 use crate::wait::within;
 
@@ -41,6 +43,7 @@ const LINES_KEPT: usize = 40;
 pub struct Members {
     shared: Arc<Shared>,
     slots: Vec<JoinHandle<Result<()>>>,
+    stop: StopOnDrop,
 }
 
 /// State that all members share.
@@ -52,7 +55,8 @@ struct Shared {
     assignor: &'static str,
     clock: LogicalClock,
     next_member: AtomicU32,
-    stop: AtomicBool,
+    stop: Arc<AtomicBool>,
+    progress: Progress,
     history: Mutex<GroupHistory>,
     delivered: Mutex<BTreeMap<i32, BTreeSet<i64>>>,
     /// The end of the log of each member that has not ended. It shows why one does not.
@@ -60,23 +64,19 @@ struct Shared {
 }
 
 impl Members {
-    /// Starts `count` members at a time.
-    pub fn start(
-        bootstrap: &str,
-        topic: &str,
-        count: u32,
-        assignor: &'static str,
-        clock: LogicalClock,
-        seed: u64,
-    ) -> Self {
+    /// Starts the members of a plan.
+    pub fn start(bootstrap: &str, topic: &str, plan: &Plan) -> Self {
+        let Plan { members: count, assignor, seed, .. } = *plan;
+        let stop = StopOnDrop::default();
         let shared = Arc::new(Shared {
             bootstrap: bootstrap.to_owned(),
             topic: topic.to_owned(),
             group: group_of(topic),
             assignor,
-            clock,
+            clock: LogicalClock::default(),
             next_member: AtomicU32::new(0),
-            stop: AtomicBool::new(false),
+            stop: stop.flag(),
+            progress: Progress::default(),
             history: Mutex::default(),
             delivered: Mutex::default(),
             last_lines: Mutex::default(),
@@ -93,7 +93,12 @@ impl Members {
                 })
             })
             .collect();
-        Self { shared, slots }
+        Self { shared, slots, stop }
+    }
+
+    /// The records that the members have received.
+    pub fn progress(&self) -> &Progress {
+        &self.shared.progress
     }
 
     /// Waits until all offsets below the ends are delivered, then ends the members. Returns their
@@ -105,7 +110,7 @@ impl Members {
             delay(CATCH_UP_POLL).await;
             complete = self.shared.has_all(ends);
         }
-        self.shared.stop.store(true, Ordering::SeqCst);
+        drop(self.stop);
         for slot in self.slots {
             let left = within("a member to leave its group", CLOSED_WITHIN, slot).await;
             left.with_context(|| format!("{:#?}", self.shared.last_lines()))???;
@@ -138,6 +143,7 @@ impl Shared {
     fn note_delivered(&self, partition: i32, offset: i64) {
         let mut delivered = self.delivered.lock();
         delivered.entry(partition).or_default().insert(offset);
+        self.progress.note();
     }
 }
 

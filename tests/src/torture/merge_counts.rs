@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::cluster::ClusterCounts;
 
-/// What was seen since all nodes started.
+/// The merges that were seen so far.
 #[derive(Debug, Default)]
 pub(super) struct SeenMerges {
     /// The merged objects of each process.
@@ -14,6 +14,11 @@ pub(super) struct SeenMerges {
 }
 
 impl SeenMerges {
+    /// The next holder is no change: all nodes have restarted.
+    pub(super) fn forget_holder(&mut self) {
+        self.holder = None;
+    }
+
     /// Adds what a process has merged since the last look.
     pub(super) fn add(&mut self, process: u32, written: u64, counts: &mut ClusterCounts) {
         let before = self.written.insert(process, written).unwrap_or_default();

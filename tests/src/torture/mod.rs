@@ -13,6 +13,9 @@
 //! | [`report`] | the printed counts |
 //! | [`cluster`] | rounds of a cluster, with faults of its nodes and its network (`cluster_faults`, `cluster_network`), and with the number of its merges (`merge_counts`) |
 //! | `libraries`, `trimmed`, `compacted`, `ledger`, [`queue`] | more clients of a cluster: Java and franz-go; topics that lose their oldest or their replaced records; transactions; a share group |
+//! | [`cluster_kind`], `secured` | the settings of a cluster's nodes; their security |
+//! | `timeline`, [`silence`] | the faults of a cluster over time; the silences of its clients, with their explanations |
+//! | [`endurance`] | one cluster for hours, with a load on every feature, and the resources of its nodes |
 //!
 //! A seed repeats a plan, not an interleaving. A failed round therefore keeps its history and its
 //! world. A world lasts several rounds, so that later restarts find logs, snapshots and objects of
@@ -32,8 +35,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub mod cluster;
 mod cluster_faults;
+pub mod cluster_kind;
 mod cluster_network;
 mod compacted;
+pub mod endurance;
 mod ledger;
 mod libraries;
 pub mod librdkafka;
@@ -47,8 +52,10 @@ pub mod round;
 mod round_clients;
 pub mod round_history;
 mod secured;
+pub mod silence;
 mod store;
 pub mod tail;
+mod timeline;
 mod trimmed;
 pub mod world;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use ottla_env::Random;
 
 use crate::fault_proxy::ProxyFaults;
+use crate::real_clients::Sending;
 
 /// The kind of the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +55,26 @@ impl StoreEvent {
     }
 }
 
+/// How hard the clients work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intensity {
+    /// They may use the whole machine.
+    Full,
+    /// A cluster with its clients needs less than one core.
+    Light,
+}
+
+impl Intensity {
+    /// A client's pause, by that at full intensity.
+    pub(super) fn pace(self, full: Duration) -> Duration {
+        if self == Self::Light { full * 8 } else { full }
+    }
+
+    pub(super) fn sending(self) -> Sending {
+        if self == Self::Light { Sending::InBursts } else { Sending::Steadily }
+    }
+}
+
 /// The plan of a round.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -75,6 +96,8 @@ pub struct Plan {
     pub members: u32,
     /// Bytes that pad a record of librdkafka producers, at most.
     pub padding_max: u64,
+    /// That of all clients.
+    pub intensity: Intensity,
 }
 
 /// Back-off before the restart of a node that ended by itself, as an orchestrator has it.
@@ -108,6 +131,7 @@ impl Plan {
             assignor: pick(&random, &ASSIGNORS),
             members: 1 + random.below(3) as u32,
             padding_max: pick(&random, &PADDINGS),
+            intensity: Intensity::Full,
         }
     }
 }

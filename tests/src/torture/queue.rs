@@ -15,6 +15,7 @@ use ottla_test_kit::share::{DeliveryHistory, QueueWorker, ShareLink, configurati
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
+use crate::progress::Progress;
 use crate::raw::RawClient;
 use crate::wait::Wait;
 use crate::{share, topic};
@@ -54,6 +55,7 @@ struct QueueSite {
     worker: QueueWorker,
     random: Random,
     defect: Option<QueueDefect>,
+    progress: Progress,
 }
 
 impl TorturedQueue {
@@ -79,11 +81,17 @@ impl TorturedQueue {
         let (topic, random) =
             (reset.responses.first().context("no topic")?.topic_id, Random::seeded(seed));
         let worker = QueueWorker::new(random.clone(), Clock::system());
-        let site =
-            QueueSite { bootstrap: bootstrap.to_owned(), name, topic, worker, random, defect };
+        let bootstrap = bootstrap.to_owned();
+        let progress = Progress::default();
+        let site = QueueSite { bootstrap, name, topic, worker, random, defect, progress };
         let workers = (0..WORKERS).map(|_| site.clone().work()).collect();
         let producers = (0..PRODUCERS).map(|_| site.clone().produce(stop.clone())).collect();
         Ok(Self { site, producers, workers })
+    }
+
+    /// The ranges of records that the workers have acquired.
+    pub fn progress(&self) -> &Progress {
+        &self.site.progress
     }
 
     /// The number of deliveries so far.
@@ -144,7 +152,12 @@ impl QueueSite {
                 let mut session =
                     SessionRequests::new(&self.name, &self.random.u64().to_string(), self.topic);
                 session.partitions = (0..PARTITIONS).collect();
-                let link = SocketLink { client, session: session.clone(), defect: self.defect };
+                let link = SocketLink {
+                    client,
+                    session: session.clone(),
+                    defect: self.defect,
+                    progress: self.progress.clone(),
+                };
                 drop(self.worker.work(link, session).await);
             }
             delay(PACE).await;
@@ -157,6 +170,7 @@ struct SocketLink {
     /// The session as the broker sees it.
     session: SessionRequests,
     defect: Option<QueueDefect>,
+    progress: Progress,
 }
 
 #[async_trait]
@@ -180,6 +194,7 @@ impl ShareLink for SocketLink {
         let mut response = self.client.call(1, &request).await.map_err(io::Error::other)?;
         for found in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
             for range in &mut found.acquired_records {
+                self.progress.note();
                 if self.defect == Some(QueueDefect::CountForgotten) {
                     range.delivery_count = 1;
                 } else if self.defect == Some(QueueDefect::LockNotKept) {

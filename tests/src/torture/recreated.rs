@@ -20,10 +20,12 @@ use ottla_env::{Random, delay};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::plan::Plan;
 use super::tail::TailReader;
 use crate::history::reads::{self, Poll};
 use crate::history::{self, Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
+use crate::progress::Progress;
 use crate::raw::{RawClient, topic_name, version};
 use crate::topic::{self, PartitionContent};
 use crate::wait::within;
@@ -57,13 +59,17 @@ pub struct Incarnation {
     pub polls: Vec<Poll>,
 }
 
-/// Runs one incarnation after the other until `stop` is set. The last one is not deleted.
+/// Runs one incarnation after the other until `stop` is set. The last one is not deleted. `progress` counts
+/// the reads.
 pub async fn run(
     bootstrap: String,
     name: String,
-    random: Random,
+    plan: Plan,
     stop: Arc<AtomicBool>,
+    progress: Progress,
 ) -> Result<Vec<Incarnation>> {
+    let random = Random::seeded(plan.seed);
+    let pace = plan.intensity.pace(PACE);
     let mut incarnations = Vec::new();
     loop {
         let id = create(&bootstrap, &name).await?;
@@ -73,7 +79,7 @@ pub async fn run(
             .map(|partition| {
                 let (bootstrap, written, deleted) =
                     (bootstrap.clone(), written.clone(), deleted.clone());
-                tokio::spawn(write(bootstrap, id, partition, written, deleted))
+                tokio::spawn(write(bootstrap, id, partition, pace, written, deleted))
             })
             .collect();
         let reader = TailReader {
@@ -84,6 +90,7 @@ pub async fn run(
             partitions: PARTITIONS,
             written: written.clone(),
             deleted: deleted.clone(),
+            progress: progress.clone(),
         };
         let reader = tokio::spawn(reader.read());
         let until = Instant::now() + LIFETIME.0 + random.jitter(LIFETIME.1 - LIFETIME.0);
@@ -202,6 +209,7 @@ async fn write(
     bootstrap: String,
     id: Uuid,
     partition: i32,
+    pace: Duration,
     written: Arc<AtomicBool>,
     deleted: Arc<AtomicBool>,
 ) -> Result<Vec<Attempt>> {
@@ -209,7 +217,7 @@ async fn write(
     let mut client = None;
     let mut batch = 0;
     while !written.load(Ordering::SeqCst) {
-        delay(PACE).await;
+        delay(pace).await;
         if client.is_none() {
             client = connect(&bootstrap).await.ok();
         }

@@ -2,28 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_env::{Random, delay};
+use ottla_env::delay;
 use tokio::task::JoinHandle;
 
-use super::LogicalClock;
 use super::librdkafka::{LibrdkafkaProducer, ProducerHistory};
 use super::members::{Members, group_of};
 use super::plan::Plan;
 use super::recreated::{self, Incarnation};
 use super::report::Counts;
 use super::round_history::{RoundHistory, TopicHistory};
+use super::silence::{ClientKind, WatchedClient};
 use super::tail::TailReader;
 use crate::history::ProducerKind;
 use crate::history::groups::ObservedOffset;
 use crate::history::reads::Poll;
 use crate::load::{Load, LoadOptions};
+use crate::progress::{Progress, StopOnDrop};
 use crate::raw::{RawClient, next_broker, topic_name, version};
 use crate::topic;
 
@@ -64,13 +64,54 @@ pub(super) struct RoundClients {
     members: Members,
     incarnations: JoinHandle<Result<Vec<Incarnation>>>,
     bootstrap: String,
-    stop: Arc<AtomicBool>,
-    written: Arc<AtomicBool>,
+    stop: StopOnDrop,
+    written: StopOnDrop,
+    /// Their progress.
+    pub(super) watched: Vec<WatchedClient>,
 }
 
 async fn read_late(tail: TailReader, late: Duration) -> Result<Vec<Poll>> {
     delay(late).await;
     tail.read().await
+}
+
+fn start_raw_producers(bootstrap: &str, topic: &str, plan: &Plan) -> Load {
+    let options = LoadOptions { pace: plan.intensity.pace(RAW_OPTIONS.pace), ..RAW_OPTIONS };
+    Load::start_with(bootstrap, topic, &RAW_KINDS, plan.seed, options)
+}
+
+fn watch_raw_producers(raw: &Load) -> Vec<WatchedClient> {
+    let watch = |(number, progress)| {
+        WatchedClient::new(format!("raw producer {number}"), ClientKind::Plain, progress)
+    };
+    raw.progress().iter().enumerate().map(watch).collect()
+}
+
+fn start_library_producers(
+    bootstrap: &str,
+    topic: &str,
+    plan: &Plan,
+    stop: &StopOnDrop,
+    mut watch: impl FnMut(String) -> Progress,
+) -> Vec<JoinHandle<Result<ProducerHistory>>> {
+    let kinds = [ProducerKind::Idempotent, ProducerKind::Idempotent, ProducerKind::Resending];
+    let library = (0..).zip(kinds).zip(&plan.codecs).map(|((producer, kind), codec)| {
+        let library = LibrdkafkaProducer {
+            bootstrap: bootstrap.to_owned(),
+            topic: topic.to_owned(),
+            partitions: LIBRARY_PARTITIONS,
+            producer,
+            kind,
+            codec,
+            padding_max: plan.padding_max,
+            intensity: plan.intensity,
+            seed: plan.seed.wrapping_add(u64::from(producer)),
+            stop: stop.flag(),
+            progress: watch(format!("librdkafka producer {producer}")),
+        };
+        tokio::spawn(library.write())
+    });
+    library.collect()
 }
 
 impl RoundClients {
@@ -82,53 +123,41 @@ impl RoundClients {
         for (name, partitions) in topics {
             topic::create(bootstrap, name, partitions).await?;
         }
-        let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-        let raw = Load::start_with(bootstrap, &raw_topic, &RAW_KINDS, plan.seed, RAW_OPTIONS);
-        let kinds = [ProducerKind::Idempotent, ProducerKind::Idempotent, ProducerKind::Resending];
-        let library = (0..).zip(kinds).zip(&plan.codecs).map(|((producer, kind), codec)| {
-            let library = LibrdkafkaProducer {
-                bootstrap: bootstrap.to_owned(),
-                topic: library_topic.clone(),
-                partitions: LIBRARY_PARTITIONS,
-                producer,
-                kind,
-                codec,
-                padding_max: plan.padding_max,
-                seed: plan.seed.wrapping_add(u64::from(producer)),
-                stop: stop.clone(),
-            };
-            tokio::spawn(library.write())
-        });
-        let library = library.collect();
-        let readers = (topics.iter())
-            .flat_map(|(name, partitions)| (0..2).map(move |reader| (*name, *partitions, reader)))
-            .map(|(name, partitions, reader)| {
+        let stop = StopOnDrop::default();
+        let written = StopOnDrop::default();
+        let raw = start_raw_producers(bootstrap, &raw_topic, plan);
+        let mut watched = watch_raw_producers(&raw);
+        let mut watch = |name: String| {
+            let progress = Progress::default();
+            watched.push(WatchedClient::new(name, ClientKind::Plain, &progress));
+            progress
+        };
+        let library = start_library_producers(bootstrap, &library_topic, plan, &stop, &mut watch);
+        let mut readers = Vec::new();
+        for (name, partitions) in topics {
+            for reader in 0..2 {
                 let tail = TailReader {
                     bootstrap: bootstrap.to_owned(),
                     reader,
                     topic: name.clone(),
                     id: None,
                     partitions,
-                    written: written.clone(),
+                    written: written.flag(),
                     deleted: Arc::default(),
+                    progress: watch(format!("tail reader {}", readers.len())),
                 };
-                (name.clone(), tokio::spawn(read_late(tail, LATE_READER * reader)))
-            });
-        let readers = readers.collect();
-        let members = Members::start(
-            bootstrap,
-            &library_topic,
-            plan.members,
-            plan.assignor,
-            LogicalClock::default(),
-            plan.seed,
-        );
+                readers.push((name.clone(), tokio::spawn(read_late(tail, LATE_READER * reader))));
+            }
+        }
+        let members = Members::start(bootstrap, &library_topic, plan);
         let incarnations = tokio::spawn(recreated::run(
             bootstrap.to_owned(),
             recreated_topic.clone(),
-            Random::seeded(plan.seed),
-            stop.clone(),
+            plan.clone(),
+            stop.flag(),
+            watch("recreated topic".to_owned()),
         ));
+        watched.push(WatchedClient::new("changing group", ClientKind::Group, members.progress()));
         let bootstrap = bootstrap.to_owned();
         Ok(Self {
             raw_topic,
@@ -142,6 +171,7 @@ impl RoundClients {
             bootstrap,
             stop,
             written,
+            watched,
         })
     }
 
@@ -152,7 +182,7 @@ impl RoundClients {
         counts: &mut Counts,
         anomalies: &mut Vec<String>,
     ) -> Result<RoundHistory> {
-        self.stop.store(true, Ordering::SeqCst);
+        drop(self.stop);
         let mut raw = TopicHistory { attempts: self.raw.stop().await?, ..TopicHistory::default() };
         let mut library = TopicHistory::default();
         for producer in self.library {
@@ -161,7 +191,7 @@ impl RoundClients {
             anomalies.extend(written.complaints);
         }
         let incarnations = self.incarnations.await??;
-        self.written.store(true, Ordering::SeqCst);
+        drop(self.written);
         let mut polls: BTreeMap<String, Vec<Poll>> = BTreeMap::new();
         for (topic, reader) in self.readers {
             polls.entry(topic).or_default().extend(reader.await??);

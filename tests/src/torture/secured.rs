@@ -4,18 +4,23 @@
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bytes::{BufMut as _, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestHeader, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Encodable as _, StrBytes};
+use ottla_env::delay;
 use ottla_env::net::{self, Socket};
 use ottla_model::SaslMechanism;
 use ottla_sasl::{ClientCredentials, ClientExchange};
 use ottla_tls::{Connector, ServerCheck};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::plan::Intensity;
 use crate::Scratch;
+use crate::api_client::ApiClient;
+use crate::driver::Client;
 use crate::ottla::Ottla;
 use crate::security::{ADMIN, PASSWORD, SecurityFiles};
 
@@ -24,16 +29,20 @@ const MECHANISM: SaslMechanism = SaslMechanism::ScramSha256;
 /// The user of all clients. Its rights are ACLs.
 const TENANT: &str = "tenant";
 
+/// The pause before a login at light intensity. It paces the clients that connect for each request or retry.
+const LOGIN_PAUSE: Duration = Duration::from_millis(250);
+
 /// The files of the nodes, and the login of the clients.
 pub(super) struct ClusterSecurity {
     files: SecurityFiles,
     /// Set when the tenant exists. Until then, connections are the bootstrap user's.
     tenant: OnceLock<&'static str>,
+    intensity: Intensity,
 }
 
 impl ClusterSecurity {
-    pub(super) fn new(scratch: &Scratch) -> Result<Self> {
-        Ok(Self { files: SecurityFiles::new(scratch)?, tenant: OnceLock::new() })
+    pub(super) fn new(scratch: &Scratch, intensity: Intensity) -> Result<Self> {
+        Ok(Self { files: SecurityFiles::new(scratch)?, tenant: OnceLock::new(), intensity })
     }
 
     /// Gives a node its settings, and the commands about it their login.
@@ -55,8 +64,26 @@ impl ClusterSecurity {
         Ok(())
     }
 
+    /// A client of HTTPS with the tenant's login.
+    pub(super) fn as_tenant(&self, client: &ApiClient) -> ApiClient {
+        self.as_user(client, TENANT)
+    }
+
+    /// The same for another user.
+    pub(super) fn as_user(&self, client: &ApiClient, user: &str) -> ApiClient {
+        client.over_tls(self.files.authority.trusted()).basic(user, PASSWORD)
+    }
+
+    /// Writes the `client.properties` of the bootstrap user, and returns its path.
+    pub(super) fn admin_properties(&self) -> Result<String> {
+        self.files.login(ADMIN, MECHANISM).file(Client::Rdkafka)
+    }
+
     /// A connection that is ready for requests.
     pub(super) async fn log_in(&self, broker: SocketAddr) -> Result<Socket> {
+        if self.intensity == Intensity::Light {
+            delay(LOGIN_PAUSE).await;
+        }
         let connector = Connector::new(self.files.authority.trusted(), ServerCheck::Name, &[]);
         let socket = net::connect(broker).await?;
         let mut socket = Box::pin(connector.connect(socket, "localhost")).await?.socket;

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::cluster_network::ZONE_NAMES;
 use super::plan::StoreEvent;
 use super::report::Counts;
 use crate::Scratch;
@@ -21,6 +22,8 @@ pub(super) struct FaultyStore {
     proxies: Vec<FaultProxy>,
     /// With the time of its end.
     fault: Option<(StoreEvent, Instant)>,
+    /// The only zone that has this fault.
+    faulty_zone: Option<usize>,
     health: StoreHealth,
 }
 
@@ -56,7 +59,7 @@ impl FaultyStore {
         for seed in seeds {
             proxies.push(FaultProxy::start(server.address(), *seed).await?);
         }
-        Ok(Self { server, proxies, fault: None, health: StoreHealth::new() })
+        Ok(Self { server, proxies, fault: None, faulty_zone: None, health: StoreHealth::new() })
     }
 
     /// The endpoint for the nodes of a zone.
@@ -71,6 +74,22 @@ impl FaultyStore {
     /// The present fault.
     pub(super) fn fault(&self) -> Option<StoreEvent> {
         self.fault.map(|(event, _)| event)
+    }
+
+    /// The name of the present fault.
+    pub(super) fn fault_name(&self) -> Option<String> {
+        Some(match (self.fault()?, self.faulty_zone) {
+            (_, Some(zone)) => format!("store unreachable from zone {}", ZONE_NAMES[zone]),
+            (StoreEvent::Faults(..), _) => "store fails requests".to_owned(),
+            (StoreEvent::Unreachable(_), _) => "store unreachable".to_owned(),
+            (StoreEvent::Kill(_), _) => "store killed".to_owned(),
+            (StoreEvent::Freeze(_), _) => "store frozen".to_owned(),
+        })
+    }
+
+    /// Whether all zones have a fault.
+    pub(super) fn fails_everywhere(&self) -> bool {
+        self.fault.is_some() && self.faulty_zone.is_none()
     }
 
     /// Requests with a fault so far.
@@ -99,6 +118,7 @@ impl FaultyStore {
     pub(super) fn make_unreachable(&mut self, zone: usize, time: Duration) {
         self.health.set(None);
         self.proxies[zone].set(unreachable());
+        self.faulty_zone = Some(zone);
         self.note_fault(StoreEvent::Unreachable(time));
     }
 
@@ -115,6 +135,7 @@ impl FaultyStore {
             }
         }
         self.set_proxies(ProxyFaults::default());
+        self.faulty_zone = None;
         self.health.set(Some(Instant::now()));
         Ok(())
     }

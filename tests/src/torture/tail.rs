@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use crate::codecs;
 use crate::history::reads::{Poll, id_of};
+use crate::progress::Progress;
 use crate::raw::{RawClient, next_broker, topic_name};
 use crate::topic::whole_batches;
 
@@ -51,6 +52,8 @@ pub struct TailReader {
     pub written: Arc<AtomicBool>,
     /// Set after the deletion of the topic: the reader stops at the first response that says so.
     pub deleted: Arc<AtomicBool>,
+    /// Counts its responses with records.
+    pub progress: Progress,
 }
 
 impl TailReader {
@@ -124,7 +127,8 @@ impl TailReader {
                     return Err(FetchError::Anomaly(anyhow::Error::msg(what)));
                 }
                 code if UNKNOWN_TOPIC.contains(&code) => return Ok(FetchProgress::UnknownTopic),
-                _ => {
+                code => {
+                    self.progress.note_error(format!("error {code}"));
                     progress = FetchProgress::Retry;
                     continue;
                 }
@@ -134,6 +138,7 @@ impl TailReader {
             let poll = self.poll(part, *position).map_err(FetchError::Anomaly)?;
             if let Some((last, _)) = poll.records.last() {
                 *position = last + 1;
+                self.progress.note();
             }
             if *position < part.high_watermark && progress == FetchProgress::End {
                 progress = FetchProgress::More;

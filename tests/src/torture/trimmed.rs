@@ -11,7 +11,9 @@ use kafka_protocol::messages::ProduceRequest;
 use ottla_env::{Random, delay};
 use tokio::time::Instant;
 
+use super::plan::{Intensity, Plan};
 use crate::payload;
+use crate::progress::Progress;
 use crate::raw::{RawClient, next_broker, version};
 use crate::topic;
 
@@ -51,6 +53,7 @@ pub(super) struct TrimmedTopic {
     trim: Trim,
     bootstrap: String,
     random: Random,
+    intensity: Intensity,
     client: Option<RawClient>,
     next: u64,
     /// Ids of acknowledged records by offset, with the times at which they were sent.
@@ -68,7 +71,7 @@ impl TrimmedTopic {
         bootstrap: &str,
         name: String,
         trim: Trim,
-        random: Random,
+        plan: &Plan,
     ) -> Result<Self> {
         let configs = match trim {
             Trim::Deletion => vec![("retention.ms", "-1")],
@@ -81,7 +84,8 @@ impl TrimmedTopic {
             name,
             trim,
             bootstrap: bootstrap.to_owned(),
-            random,
+            random: Random::seeded(plan.seed),
+            intensity: plan.intensity,
             client: None,
             next: 0,
             acknowledged: BTreeMap::new(),
@@ -91,15 +95,23 @@ impl TrimmedTopic {
         })
     }
 
-    /// Writes, deletes and reads until `stop` is set.
-    pub(super) async fn run(mut self, stop: Arc<AtomicBool>) -> Result<TrimmedResult> {
+    /// Writes, deletes and reads until `stop` is set. `progress` counts the acknowledged records.
+    pub(super) async fn run(
+        mut self,
+        stop: Arc<AtomicBool>,
+        progress: Progress,
+    ) -> Result<TrimmedResult> {
         while !stop.load(Ordering::SeqCst) {
-            delay(self.random.jitter(PACE)).await;
+            delay(self.random.jitter(self.intensity.pace(PACE))).await;
             // Any error can be that of a broker that is away.
-            if self.step().await.is_err() {
+            let acknowledged = self.acknowledged.len();
+            if let Err(error) = self.step().await {
+                progress.note_error(format!("{error:#}"));
                 self.client = None;
                 next_broker(&mut self.bootstrap);
                 delay(RETRY_PAUSE).await;
+            } else if self.acknowledged.len() > acknowledged {
+                progress.note();
             }
         }
         let begin = Instant::now();
