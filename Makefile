@@ -30,12 +30,12 @@ endif
 
 .DEFAULT_GOAL := help
 .PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
-	programs test-programs librdkafka tools test-tools release-tools simulations sim fuzz e2e suites faults torture fix verify \
+	programs test-programs librdkafka tools test-tools release-tools simulations sim soak wide fuzz e2e suites faults torture endurance fix verify \
 	rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink library test-bindings
 
-test test-release test-long simulations sim faults torture: export OPTIMISED ?= 1
+test test-release test-long simulations sim soak wide faults torture endurance: export OPTIMISED ?= 1
 # These describe the binary that users get.
-test-long faults torture bench: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
+test-long faults torture endurance bench: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
 release-suites deploy-suites: export OTTLA_BIN ?= $(CURDIR)/$(PACKAGED_BINARY)
 
 help: ## Lists the targets
@@ -150,6 +150,13 @@ sim:
 	$(MAKE) check PROPTEST_RNG_SEED=$(or $(SEED),$(shell date +%s))
 endif
 
+soak: HOURS := 1000
+soak: librdkafka ## Simulates one cluster for 1,000 hours, in which nothing may grow (HOURS=n SEED=n)
+	OTTLA_SOAK_HOURS=$(HOURS) $(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) --ignored soak:: --nocapture
+
+wide: librdkafka ## Simulates 100 brokers in each of three zones, and a zone that restarts at once (SEED=n)
+	$(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) --ignored wide:: --nocapture
+
 fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10m SEED=n TARGET=name)
 	$(BUILD) --bin ottla-fuzz
 	target/debug/ottla-fuzz --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
@@ -167,6 +174,10 @@ faults: build tools ## Runs the fault and the cluster suite with outages as long
 torture: build tools ## Kills, freezes and restarts a server on a failing store, or a cluster that is cut apart, too (FOR=10m SEED=n CLUSTER=1 SECURED=1)
 	$(BUILD) --bin torture --bin client-rdkafka
 	target/debug/torture --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster) $(if $(SECURED),--secured)
+
+endurance: build tools ## Tortures one secured cluster with a load on every feature; its resources must stay flat (FOR=2h SEED=n)
+	$(BUILD) --bin torture --bin client-rdkafka
+	target/debug/torture --endurance --for $(or $(FOR),2h) $(if $(SEED),--seed $(SEED))
 
 fix: librdkafka ## Formats and applies the fixes that the lints offer
 	$(CARGO) fmt --all

@@ -9,9 +9,12 @@
 //! * **Time.** A thread that has called [`set_uptime`] sees this time in `std::time::Instant`. Dependencies
 //!   that do not use tokio's clock then follow the simulation: h2 forgets a cancelled stream after a second,
 //!   and responds in another way to what still arrives for it.
+//! * **Memory.** The allocator counts the live bytes of each machine ([`heap`]).
 //!
 //! tokio also counts the runtimes of a process and mixes the count in. A run is therefore reproducible
 //! only as the first of its process.
+
+pub mod heap;
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};

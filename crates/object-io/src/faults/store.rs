@@ -163,6 +163,13 @@ impl FaultStore {
         self.state.lock().requested_reads.clone()
     }
 
+    /// Empties the lists of [`FaultStore::puts`] and [`FaultStore::reads`], which grow without a bound.
+    pub fn forget_requests(&self) {
+        let mut state = self.state.lock();
+        state.requested_puts = Vec::new();
+        state.requested_reads = Vec::new();
+    }
+
     /// Applies the latency and the failures that every request can meet.
     async fn enter(&self, key: &str) -> Result<(), StoreError> {
         let (latency, failure) = {

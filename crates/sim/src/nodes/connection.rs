@@ -25,7 +25,7 @@ pub const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Connection {
     /// The broker at the other end.
     pub server: SocketAddr,
-    client_id: &'static str,
+    client_id: StrBytes,
     socket: Socket,
     /// The longest wait for a response.
     pub timeout: Duration,
@@ -43,7 +43,7 @@ impl Connection {
         let socket = timeout(REQUEST_TIMEOUT, net::connect(server)).await??;
         Ok(Self {
             server,
-            client_id,
+            client_id: StrBytes::from_static_str(client_id),
             socket,
             timeout: REQUEST_TIMEOUT,
             last_id: 0,
@@ -51,14 +51,19 @@ impl Connection {
         })
     }
 
+    /// Sets the client id, and the correlation id before that of the next request.
+    pub fn with_ids(self, client_id: String, last_id: i32) -> Self {
+        Self { client_id: StrBytes::from_string(client_id), last_id, ..self }
+    }
+
     /// Sends a request.
     pub async fn send<Q: Request>(&mut self, version: i16, request: &Q) -> io::Result<()> {
-        self.last_id += 1;
+        self.last_id = self.last_id.wrapping_add(1);
         let header = RequestHeader::default()
             .with_request_api_key(Q::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.last_id)
-            .with_client_id(Some(StrBytes::from_static_str(self.client_id)));
+            .with_client_id(Some(self.client_id.clone()));
         let mut frame = BytesMut::new();
         frame.put_i32(0);
         header.encode(&mut frame, Q::header_version(version)).map_err(broken)?;

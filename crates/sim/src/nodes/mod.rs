@@ -65,6 +65,7 @@ mod reader;
 pub mod runs;
 pub mod scenarios;
 mod server;
+pub mod soak;
 mod store;
 mod strays;
 mod table;
@@ -72,6 +73,7 @@ mod trace;
 mod trimmer;
 mod waiting_commands;
 mod wall_clock;
+pub mod wide;
 mod world;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

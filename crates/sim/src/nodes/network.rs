@@ -169,6 +169,11 @@ impl Network {
         }
     }
 
+    /// Whether no segment is in flight.
+    pub fn is_quiet(&self) -> bool {
+        lock(&self.0).events.is_empty()
+    }
+
     fn carry_out(&self, event: NetworkEvent) {
         match event {
             NetworkEvent::Segment(pipe, Segment::Bytes(bytes)) => {

@@ -61,6 +61,11 @@ impl Process {
         }
     }
 
+    /// The number of its tasks that have not ended.
+    pub fn tasks(&self) -> usize {
+        self.runtime.as_ref().map_or(0, |runtime| runtime.metrics().num_alive_tasks())
+    }
+
     /// Hides the time until its next turn from the process, as the suspend of a machine does.
     pub fn suspend(&self) {
         self.is_suspended.set(true);

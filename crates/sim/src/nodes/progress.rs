@@ -86,7 +86,7 @@ impl Progress {
     }
 
     /// Names a client that has made no progress after this time.
-    fn stalled_since(&self, ms: u64) -> Option<String> {
+    pub(super) fn stalled_since(&self, ms: u64) -> Option<String> {
         let producer = self.producers.iter().find(|(_, sent_ms)| **sent_ms <= ms);
         let partition = self.commits.iter().find(|(_, (_, committed_ms))| *committed_ms <= ms);
         producer.map(|(producer, _)| format!("producer {producer}")).or_else(|| {

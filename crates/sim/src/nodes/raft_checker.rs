@@ -264,6 +264,13 @@ impl RaftChecker {
         Ok(())
     }
 
+    /// Drops the notes about the entries before an index, which every controller has applied.
+    pub fn forget_before(&mut self, index: u64) {
+        self.digests = self.digests.split_off(&AppliedIndex(index));
+        self.applied = self.applied.split_off(&index);
+        self.previous.retain(|entry, _| entry.index >= index);
+    }
+
     /// A controller has an empty disk now.
     pub fn forget_disk(&mut self, address: IpAddr) {
         self.terms.remove(&address);

@@ -88,6 +88,9 @@ pub(super) fn number(variable: &str) -> Option<u64> {
 /// Runs the seed of this process, when another one has started it for that.
 pub fn run_here(machines: Machines) {
     let Some(seed) = number(RUN) else { return };
+    if super::soak::is_asked() {
+        return super::soak::run_here(seed);
+    }
     drop(thread::spawn(move || end_late_run(seed)));
     ottla_simulated_system::seed(seed);
     let file = std::env::var_os(TRACE);
@@ -102,6 +105,7 @@ pub fn run_here(machines: Machines) {
     tracing::subscriber::set_global_default(LogLines(trace.clone())).expect("nobody else logs");
     let ended = match std::env::var(SCENARIO) {
         Ok(name) => scenarios::run_here(&name, seed, trace.clone()),
+        Err(_) if super::wide::is_asked() => super::wide::run_here(seed, trace.clone()),
         Err(_) => run_world(machines, seed, trace.clone()),
     };
     trace.flush();

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use ottla_env::Random;
 use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError, keys};
+use ottla_simulated_system::heap::{HeapOwner, allocate_for};
 
 use super::defects::Defect;
 use super::layout::FIRST_BROKER;
@@ -149,6 +150,7 @@ fn missing(key: &str) -> StoreError {
 impl Store for BucketStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
         self.check_archive(key)?;
+        let _not_the_machines = allocate_for(HeapOwner::NOBODY);
         let mut bytes = BytesMut::with_capacity(payload.length as usize);
         payload.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk));
         self.shared.trace.note(format_args!("put {key} {} {:08x}", bytes.len(), payload.crc32c));
@@ -162,11 +164,14 @@ impl Store for BucketStore {
 
     async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
         self.check_archive(key)?;
+        let _not_the_machines = allocate_for(HeapOwner::NOBODY);
         let bucket = self.request(key);
         let mut bucket = lock(&bucket);
         let is_absent = bucket.get(key).is_none();
         self.shared.trace.note(format_args!("put {key} if absent: {is_absent}"));
         if is_absent {
+            // The caller's block would count for its machine.
+            let body = Bytes::copy_from_slice(&body);
             let is_late = self.shared.rule_defect == Some(RuleDefect::TableOffsetsLate);
             let late = is_late.then(|| with_late_offsets(&bucket, key, &body)).flatten();
             bucket.put(key, late.unwrap_or(body));

@@ -5,6 +5,8 @@ mod commit_protocol;
 mod groups;
 mod node;
 mod scenarios;
+mod soak;
 mod sweep;
 mod takeovers;
 mod watch;
+mod wide;

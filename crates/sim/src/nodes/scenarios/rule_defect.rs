@@ -26,6 +26,7 @@ use super::share::ShareDefect;
 use super::{appends, classes, merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
+use crate::nodes::wide::RereadingWatch;
 
 /// The time after which a broker assumes that its session is renewed.
 const RENEWAL_ASSUMED: Duration = Duration::from_millis(500);
@@ -177,6 +178,8 @@ pub enum RuleDefect {
     ResultCountedTwice,
     /// A stored pipeline lacks one condition of a stage.
     TaskIssuedEarly,
+    /// A broker asks the leader for all brokers whenever one of them changes.
+    BrokersReadAtEachChange,
     /// A rule of share groups is missing.
     Share(ShareDefect),
 }
@@ -391,6 +394,9 @@ impl ControlPlane for BrokenRule {
                 Box::new(WatchWithout(watch, |change| matches!(change, Change::Aborted { .. })))
             }
             RuleDefect::StoredRightsNotShown => Box::new(EmptyTablesWatch(watch)),
+            RuleDefect::BrokersReadAtEachChange => {
+                Box::new(RereadingWatch::new(watch, Arc::clone(&self.inner)))
+            }
             _ => watch,
         }
     }

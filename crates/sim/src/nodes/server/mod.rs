@@ -347,6 +347,11 @@ impl Server {
         }
     }
 
+    /// The number of tasks in the process.
+    pub fn tasks(&self) -> usize {
+        self.running.as_ref().map_or(0, |running| running.process.tasks())
+    }
+
     /// The Raft snapshots of all its processes so far.
     pub fn snapshots(&self) -> SnapshotCounts {
         let SnapshotCounts { written, installed } = self.snapshots;
