@@ -188,7 +188,9 @@ fn sources() -> Result<Vec<PathBuf>> {
 fn walk(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
-        if path.is_dir() && !path.ends_with("target") {
+        // Two modules have the name of a build's folder.
+        let is_build = path.ends_with("target") && !path.join("mod.rs").exists();
+        if path.is_dir() && !is_build {
             walk(&path, ending, found)?;
         } else if path.extension().is_some_and(|extension| extension == ending) {
             found.push(path.strip_prefix(root()).unwrap_or(&path).to_owned());
