@@ -88,7 +88,9 @@ async fn run_in_chromium(
         .env("OTTLA__MONITORING__INTERVAL", "1s")
         .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")
-        .with_acls();
+        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
+        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
     let urls: Vec<_> = cluster
         .brokers
         .iter()
