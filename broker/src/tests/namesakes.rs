@@ -7,8 +7,9 @@ use async_trait::async_trait;
 use kafka_protocol::messages::*;
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ControlPlane, Query, QueryResult};
+use ottla_env::Random;
 use ottla_format::command::{CommandBody, DocumentRange};
-use ottla_model::NamespaceName;
+use ottla_model::{BrokerId, NamespaceName};
 use ottla_service::owned::{OwnedChange, OwnedVersion};
 use ottla_service::{Caller, Service};
 use ottla_test_kit::{MemoryControl, TestNetwork};
@@ -83,7 +84,12 @@ async fn broker_of_red() -> World {
 /// Another broker, beside one whose security tables stand still from now on.
 async fn beside_stale(stale: &World) -> World {
     stale.control.hold_security_watches(true);
-    stale.join(2).await
+    World::assemble(stale.control.clone(), Arc::clone(&stale.store), |options, parts| {
+        options.node_id = BrokerId(2);
+        // With the same seed, it would repeat the ids of the deleted namespace and topic.
+        parts.random = Random::seeded(3);
+    })
+    .await
 }
 
 #[tokio::test(start_paused = true)]
