@@ -45,12 +45,13 @@ fn call_in(pipeline: &str) -> Vec<&str> {
 
 #[test]
 fn examples_are_valid_and_of_their_command() {
+    let mut root = command();
     for (name, examples) in all_examples() {
         for example in examples {
             let calls: Vec<Vec<&str>> = example.split(" && ").map(call_in).collect();
             assert!(calls.iter().any(|words| words.join(" ").starts_with(name)), "{example}");
             for words in calls.into_iter().filter(|words| !words.is_empty()) {
-                if let Err(error) = command().try_get_matches_from(words) {
+                if let Err(error) = root.try_get_matches_from_mut(words) {
                     panic!("{example}: {error}");
                 }
             }

@@ -1,5 +1,7 @@
 //! The conventions hold for every command of the tree, also for those that are added later.
 
+use std::cell::RefCell;
+
 use clap::error::ErrorKind;
 
 use super::*;
@@ -17,9 +19,12 @@ fn flag<'a>(command: &'a Command, long: &str) -> Option<&'a Arg> {
 }
 
 fn parse(line: &str) -> Result<ArgMatches, clap::Error> {
-    let root = command();
-    let words = in_parsing_order(&root, line.split(' ').map(OsString::from));
-    root.try_get_matches_from(words)
+    // Building the tree takes far longer than parsing a line.
+    thread_local!(static ROOT: RefCell<Command> = RefCell::new(command()));
+    ROOT.with_borrow_mut(|root| {
+        let words = in_parsing_order(root, line.split(' ').map(OsString::from));
+        root.try_get_matches_from_mut(words)
+    })
 }
 
 /// Whether a command takes these flags. It may lack its required arguments.
