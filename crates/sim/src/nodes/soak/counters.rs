@@ -8,8 +8,8 @@ use anyhow::{Context as _, bail};
 use futures_util::future::join_all;
 use ottla_control_api::ControlPlane;
 use ottla_format::command::{
-    AllocateProducerIds, CommandBody, CommandReply, CommitInline, GroupKind, GroupMetadata,
-    InitTransactions, InlineBatch, MirrorChange, PartitionTrim, PutGroup,
+    AllocateProducerIds, CommandBody, CommandReply, CommitInline, GroupFence, GroupKind,
+    GroupMetadata, InitTransactions, InlineBatch, MirrorChange, PartitionTrim, PutGroup, TakeGroup,
 };
 use ottla_model::{
     AppliedIndex, BatchProducer, BrokerAuthor, GroupId, LeaderEpoch, ObjectSeq, Offset,
@@ -88,11 +88,10 @@ async fn age_groups(control: &dyn ControlPlane, author: BrokerAuthor) -> anyhow:
             members: Vec::new(),
             application: Default::default(),
         };
-        let put = PutGroup { author, group: GroupId::from(name), kind, metadata, fence: None };
-        match control.propose(CommandBody::PutGroup(put)).await?.reply {
-            CommandReply::GroupStored(Ok(())) => {}
-            other => bail!("the group {name} is not stored: {other:?}"),
-        }
+        let group = GroupId::from(name);
+        let epoch = control.take_group(TakeGroup { author, group: group.clone() }).await?;
+        let fence = Some(GroupFence { epoch, sequence: 1 });
+        control.put_group(PutGroup { author, group, kind, metadata, fence }).await?;
     }
     Ok(())
 }
