@@ -88,6 +88,7 @@ impl<'a> WorkerResult<'a> {
         let has_outputs = fields.outputs.is_some() || fields.outputs_base64.is_some();
         match fields.started {
             Some(true) if !has_outputs => Ok(WorkerReport::Started),
+            Some(false) if !has_outputs => Err("`started` of a result can only be true".to_owned()),
             _ if fields.retry.is_some() => Err("the result has `retry` without `error`".to_owned()),
             _ => fields.outputs(declared).map(WorkerReport::Outputs),
         }

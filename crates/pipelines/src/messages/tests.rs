@@ -115,6 +115,7 @@ fn a_wrong_result_is_refused_with_its_reason() {
         (r#"{"outputsBase64": {"x": "!"}}"#, "no base64"),
         (r#"{"output": {"x": 1}}"#, "unknown field `output`"),
         (r#"[null, {"x": 1}]"#, "no JSON object"),
+        (r#"{"started": false}"#, "can only be true"),
         ("", "no JSON object"),
     ] {
         let refusal = report(value).unwrap_err();
