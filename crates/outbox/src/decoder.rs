@@ -3,10 +3,11 @@
 use ottla_library::SourceRecord;
 
 use crate::error::{OutboxError, OutboxResult};
+use crate::limits::COLUMNS_MAX;
 use crate::mapping::{RowMapper, memory_of};
 use crate::options::RelayOptions;
 use crate::position::{CommitIdentity, CommitMark, Lsn, RelayPosition};
-use crate::postgres::{ColumnValues, SlotMessage};
+use crate::postgres::{BINARY_TYPE, ColumnValues, SlotMessage};
 
 /// The primary keys of rows to delete, as rows of SQL's VALUES.
 #[derive(Debug, Default)]
@@ -62,7 +63,8 @@ impl DecodedRows {
 /// The state of one stream.
 pub(crate) struct SlotDecoder<'a> {
     options: &'a RelayOptions,
-    binary_types: &'a [u32],
+    /// Those of the next table's columns, as they were at that point of the WAL.
+    binary_domains: Vec<u32>,
     /// The primary key, if relayed rows are deleted.
     key_columns: Option<Vec<&'a str>>,
     /// Ottla has the rows up to this mark.
@@ -77,13 +79,12 @@ pub(crate) struct SlotDecoder<'a> {
 impl<'a> SlotDecoder<'a> {
     pub fn new(
         options: &'a RelayOptions,
-        binary_types: &'a [u32],
         key_columns: Option<Vec<&'a str>>,
         stored: CommitMark,
     ) -> Self {
         Self {
             options,
-            binary_types,
+            binary_domains: Vec::new(),
             key_columns,
             stored,
             mapper: None,
@@ -105,8 +106,18 @@ impl<'a> SlotDecoder<'a> {
                 pass(end, rows);
             }
             SlotMessage::Keepalive { end, .. } if self.row.is_none() => pass(end, rows),
-            SlotMessage::Relation { table, columns } if table == own_table => {
-                self.mapper = Some(RowMapper::new(self.options, columns, self.binary_types));
+            SlotMessage::BinaryDomain { type_oid } if self.binary_domains.len() < COLUMNS_MAX => {
+                self.binary_domains.push(type_oid);
+            }
+            SlotMessage::Relation { table, mut columns } => {
+                let domains = std::mem::take(&mut self.binary_domains);
+                for column in columns.iter_mut().filter(|column| domains.contains(&column.type_oid))
+                {
+                    column.type_oid = BINARY_TYPE;
+                }
+                if table == own_table {
+                    self.mapper = Some(RowMapper::new(self.options, columns));
+                }
             }
             SlotMessage::Insert { table, values } if table == own_table => {
                 rows.fault = self.insert(&values, rows).err();
@@ -171,7 +182,7 @@ mod tests {
         let options = RelayOptions::of_test();
         let column = |name: &str| SentColumn { name: name.to_owned(), type_oid: 25 };
         let columns = ["id", "aggregatetype", "aggregateid", "payload"].map(column).into();
-        let mut decoder = SlotDecoder::new(&options, &[], Some(vec!["id"]), stored);
+        let mut decoder = SlotDecoder::new(&options, Some(vec!["id"]), stored);
         let mut rows = DecodedRows::default();
         let commit = CommitIdentity { lsn: Lsn(100), time_us: 1, xid: 2 };
         decoder.decode(SlotMessage::Begin { commit }, &mut rows);

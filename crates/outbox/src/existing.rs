@@ -69,7 +69,7 @@ impl<'a> ExistingScan<'a> {
             type_oid: column.type_oid,
         };
         let columns = setup.table.columns.iter().map(sent).collect();
-        let mapper = RowMapper::new(options, columns, &setup.server.binary_types);
+        let mapper = RowMapper::new(options, columns);
         let identity = identity_of(setup, options);
         Self { options, setup, visible, stored, mapper, identity, passed: Default::default() }
     }
@@ -109,7 +109,7 @@ impl<'a> ExistingScan<'a> {
             "SELECT {group}, {rank}, ({is_updated})::int, {} FROM {} WHERE {filter} \
              ORDER BY 1 DESC, 2, {transaction}, cmin::text::bigint, tableoid, ctid",
             columns.join(", "),
-            table.name
+            table.own_rows()
         )
     }
 
@@ -163,10 +163,12 @@ impl<'a> ExistingScan<'a> {
         let stored = self.stored.cursors;
         let mut found = stored;
         let mut relayed = 0;
+        let mut remaining = 0;
         let mut updated = 0;
         let mut has_displaced = false;
         while let Some(row) = self.next(connection).await? {
             relayed += u64::from(row.is_relayed);
+            remaining += u64::from(!row.is_relayed);
             updated += usize::from(row.is_updated);
             has_displaced |= !row.is_relayed && row.group == 1;
             if row.is_relayed && row.cursor.rank == stored[row.group].rank {
@@ -175,7 +177,9 @@ impl<'a> ExistingScan<'a> {
         }
         // A relayed row that is not in its place is deleted, or among the displaced ones.
         let is_accounted = relayed == done || (relayed < done && !has_displaced);
-        Ok(found == stored && is_accounted && updated <= LATER_ROWS_MAX)
+        // Under another key, a relayed row or a new one looks like an old one that remains.
+        let has_surplus = updated > 0 && remaining > self.stored.total.saturating_sub(done);
+        Ok(found == stored && is_accounted && !has_surplus && updated <= LATER_ROWS_MAX)
     }
 }
 
@@ -194,13 +198,13 @@ pub(crate) async fn inserted_keys(
         format!("SELECT data FROM {} WHERE get_byte(data, 0) IN (73, 82)", peek(options, "NULL"));
     connection.send_query(&sql).await?;
     let identity = identity_of(setup, options);
-    let mut mapper = RowMapper::new(options, Vec::new(), &[]);
+    let mut mapper = RowMapper::new(options, Vec::new());
     let mut keys = Vec::new();
     while let Some(row) = connection.next_row(LONG_QUERY_TIMEOUT).await? {
         let parse = || SlotMessage::of_output(&of_hex(row.first()?.as_ref()?)?);
         match parse().ok_or_else(|| OutboxError::malformed("message of a slot"))? {
             SlotMessage::Relation { table, columns } if table == setup.table.oid => {
-                mapper = RowMapper::new(options, columns, &[]);
+                mapper = RowMapper::new(options, columns);
             }
             SlotMessage::Insert { table, values } if table == setup.table.oid => {
                 match mapper.literals(&values, &identity) {

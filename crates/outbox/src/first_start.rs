@@ -18,7 +18,7 @@ use crate::position::{
     CommitMark, ExistingProgress, Lsn, RelayPosition, SlotSnapshot, TableOrigin,
 };
 use crate::postgres::{DatabaseConnection, escape_literal, text_of};
-use crate::setup::DatabaseSetup;
+use crate::setup::{DatabaseSetup, TableFacts};
 use crate::sink::{RelaySink, until_archived};
 
 const BEGIN: &str = "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ";
@@ -120,8 +120,9 @@ impl FirstStart<'_, '_> {
                 self.replication.query(&table.delete(literals)).await?;
             }
             let condition = condition_of(&progress.snapshot);
-            let delete = format!("DELETE FROM {} WHERE {condition}", table.name);
-            self.replication.long_query(&delete).await?;
+            let delete = format!("DELETE FROM {} WHERE {condition}", table.own_rows());
+            let deleted = self.replication.long_query(&delete).await;
+            deleted.map_err(|error| error.with_advice("--delete cannot delete relayed rows"))?;
         }
         Ok(())
     }
@@ -150,9 +151,29 @@ impl FirstStart<'_, '_> {
         Ok(visible)
     }
 
+    /// The first read of the table in the open transaction, which locks its columns until the end.
     async fn count(&mut self, filter: &str) -> OutboxResult<u64> {
-        let sql = format!("SELECT count(*) FROM {} WHERE {filter}", self.setup.table.name);
-        text_of(&self.replication.long_query(&sql).await?, 0)
+        let sql = format!("SELECT count(*) FROM {} WHERE {filter}", self.setup.table.own_rows());
+        let count = text_of(&self.replication.long_query(&sql).await?, 0)?;
+        self.check_unaltered().await?;
+        Ok(count)
+    }
+
+    /// A table that was rewritten after a snapshot looks empty in it. `pg_relation_filenode` ignores the snapshot.
+    async fn check_unaltered(&mut self) -> OutboxResult<()> {
+        let TableFacts { oid, name, columns, .. } = &self.setup.table;
+        let sql = format!(
+            "SELECT count(*) FROM pg_class WHERE relfilenode <> pg_relation_filenode(oid) \
+             AND oid IN (SELECT '{oid}'::oid UNION SELECT relid::oid FROM pg_partition_tree('{oid}'))"
+        );
+        let rewritten: u64 = text_of(&self.replication.query(&sql).await?, 0)?;
+        let present = DatabaseSetup::inspect(self.replication, self.options).await?;
+        if rewritten > 0 || present.table.columns != *columns {
+            return Err(OutboxError::transient(format!(
+                "table {name} was altered during the first start"
+            )));
+        }
+        Ok(())
     }
 
     /// Returns the keys of the updated rows, if rows are deleted.

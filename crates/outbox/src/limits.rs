@@ -80,3 +80,6 @@ pub const UNTHROTTLED_APPEND_MAX: Duration = Duration::from_secs(5);
 
 /// PostgreSQL's longest name.
 pub const NAME_BYTES_MAX: usize = 63;
+
+/// PostgreSQL's own bound on the columns of a table.
+pub(crate) const COLUMNS_MAX: usize = 1_600;

@@ -11,7 +11,7 @@ use crate::error::{OutboxError, OutboxResult};
 use crate::limits::KNOWN_TOPICS_MAX;
 use crate::options::RelayOptions;
 use crate::position::RelayPosition;
-use crate::postgres::{ColumnValues, SentColumn, escape_literal};
+use crate::postgres::{BINARY_TYPE, ColumnValues, SentColumn, escape_literal};
 
 const ID_HEADER: &str = "id";
 const TYPE_HEADER: &str = "type";
@@ -35,7 +35,6 @@ struct ColumnPlaces {
 pub(crate) struct RowMapper<'a> {
     options: &'a RelayOptions,
     columns: Vec<SentColumn>,
-    binary_types: &'a [u32],
     /// The error names a missing column.
     places: Result<ColumnPlaces, String>,
     /// The topic of the present row.
@@ -44,14 +43,10 @@ pub(crate) struct RowMapper<'a> {
 }
 
 impl<'a> RowMapper<'a> {
-    pub fn new(
-        options: &'a RelayOptions,
-        columns: Vec<SentColumn>,
-        binary_types: &'a [u32],
-    ) -> Self {
+    pub fn new(options: &'a RelayOptions, columns: Vec<SentColumn>) -> Self {
         let places = ColumnPlaces::find(options, &columns);
         let known_topics = BTreeSet::new();
-        Self { options, columns, binary_types, places, topic: String::new(), known_topics }
+        Self { options, columns, places, topic: String::new(), known_topics }
     }
 
     /// The record of a row, or its dead letter.
@@ -92,7 +87,7 @@ impl<'a> RowMapper<'a> {
     fn record(&self, places: &ColumnPlaces, values: &ColumnValues) -> Record {
         let bytes = |place: usize| {
             let text = values[place].as_ref()?;
-            let is_binary = self.binary_types.contains(&self.columns[place].type_oid);
+            let is_binary = self.columns[place].type_oid == BINARY_TYPE;
             Some(is_binary.then(|| of_hex(text)).flatten().unwrap_or_else(|| text.clone()))
         };
         let mut record = Record::default();

@@ -108,6 +108,16 @@ impl<'a> TableRelay<'a> {
     }
 
     async fn open_slot(&mut self) -> OutboxResult<OpenSlot> {
+        loop {
+            if let Some(slot) = self.connect_to_slot().await? {
+                return Ok(slot);
+            }
+        }
+    }
+
+    /// `None` after a first start, whose connection must not stream. Its server process has cached the table's present
+    /// columns, and would decode older rows with those.
+    async fn connect_to_slot(&mut self) -> OutboxResult<Option<OpenSlot>> {
         let ottla = self.ottla;
         let options = self.options;
         let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
@@ -138,6 +148,9 @@ impl<'a> TableRelay<'a> {
                 sink,
             };
             Box::pin(first.complete(stored)).await?;
+            // The next connection may need its place among the WAL senders.
+            replication.close().await?;
+            return Ok(None);
         }
 
         let publication = escape_identifier(&options.publication()).replace('\'', "''");
@@ -152,12 +165,8 @@ impl<'a> TableRelay<'a> {
         check_slot(Some(&stored), &setup, options)?;
         let mark =
             CommitMark::before(setup.slot.as_ref().map(|slot| slot.confirmed).unwrap_or_default());
-        Ok(OpenSlot {
-            queries,
-            replication,
-            setup,
-            start: RelayPosition { mark, origin, ..stored },
-        })
+        let start = RelayPosition { mark, origin, ..stored };
+        Ok(Some(OpenSlot { queries, replication, setup, start }))
     }
 
     /// Opens the source, or checks that it is still this relay's.

@@ -29,12 +29,12 @@ SELECT json_build_object(
     'is_read_only', current_setting('default_transaction_read_only')::bool,
     'sender_timeout_ms', (SELECT setting::bigint FROM pg_settings WHERE name = 'wal_sender_timeout'),
     'database', (SELECT oid::bigint FROM pg_database WHERE datname = current_database()),
-    'user', quote_ident(current_user),
-    'binary_types', (SELECT json_agg(oid::bigint) FROM pg_type WHERE typoutput = 'byteaout'::regproc)),
+    'user', quote_ident(current_user)),
   'table', (SELECT json_build_object(
       'oid', c.oid::bigint,
       'name', format('%I.%I', n.nspname, c.relname),
       'is_table', c.relkind IN ('r', 'p'),
+      'is_partitioned', c.relkind = 'p',
       'is_logged', c.relpersistence = 'p' AND NOT EXISTS (
         SELECT FROM pg_partition_tree(c.oid) tree JOIN pg_class part ON part.oid = tree.relid
         WHERE part.relpersistence <> 'p' OR part.relkind = 'f'),
@@ -45,7 +45,8 @@ SELECT json_build_object(
       'may_publish', pg_has_role(c.relowner, 'USAGE') AND has_database_privilege(current_database(), 'CREATE'),
       'columns', (SELECT coalesce(json_agg(json_build_object(
           'name', attname,
-          'type_oid', atttypid::bigint,
+          'type_oid', (SELECT CASE WHEN t.typoutput = 'byteaout'::regproc THEN 'bytea'::regtype::oid ELSE t.oid END::bigint
+            FROM pg_type t WHERE t.oid = atttypid),
           'type_name', format_type(atttypid, atttypmod),
           'is_key', EXISTS (SELECT FROM pg_constraint
             WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey))) ORDER BY attnum), '[]')
@@ -125,8 +126,6 @@ pub(crate) struct ServerFacts {
     pub database: u32,
     /// As SQL spells it.
     pub user: String,
-    /// `bytea` and its domains.
-    pub binary_types: Vec<u32>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -135,6 +134,7 @@ pub(crate) struct TableFacts {
     /// With its schema, as SQL spells it.
     pub name: String,
     is_table: bool,
+    is_partitioned: bool,
     is_logged: bool,
     has_heirs: bool,
     /// Whether policies apply to this role.
@@ -146,9 +146,10 @@ pub(crate) struct TableFacts {
     pub columns: Vec<ColumnFacts>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, PartialEq, Eq)]
 pub(crate) struct ColumnFacts {
     pub name: String,
+    /// A domain over `bytea` has that of `bytea`.
     pub type_oid: u32,
     pub type_name: String,
     /// Whether it is a part of the primary key.
@@ -191,6 +192,11 @@ impl TableFacts {
         self.columns.iter().filter(|column| column.is_key)
     }
 
+    /// Its name after `FROM`. That excludes a table which has begun to inherit from it, and whose rows are not relayed.
+    pub fn own_rows(&self) -> String {
+        if self.is_partitioned { self.name.clone() } else { format!("ONLY {}", self.name) }
+    }
+
     /// The reasons why a role cannot read all its rows, each with its remedy.
     pub fn read_faults(&self, user: &str, purpose: &str) -> Vec<String> {
         let name = &self.name;
@@ -218,7 +224,7 @@ impl TableFacts {
         }
         format!(
             "DELETE FROM {} AS relayed USING (VALUES {}) AS keys WHERE {}",
-            self.name,
+            self.own_rows(),
             literals.join(","),
             conditions.join(" AND ")
         )

@@ -104,8 +104,7 @@ impl SlotSession<'_> {
     ) -> OutboxResult<()> {
         let keys = self.setup.table.key_columns().map(|column| column.name.as_str());
         let keys = self.options.deletes.then(|| keys.collect());
-        let mut decoder =
-            SlotDecoder::new(self.options, &self.setup.server.binary_types, keys, stored);
+        let mut decoder = SlotDecoder::new(self.options, keys, stored);
         let sender_timeout = match self.setup.server.sender_timeout_ms {
             0 => 10 * SILENCE_MIN,
             milliseconds => Duration::from_millis(milliseconds),

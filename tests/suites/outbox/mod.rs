@@ -1,5 +1,6 @@
 //! The relay of an outbox table, on a real PostgreSQL.
 
+mod altered;
 mod examples;
 mod gaps;
 mod kills;

@@ -9,6 +9,9 @@ use crate::position::{CommitIdentity, Lsn};
 /// PostgreSQL's times begin with the year 2000.
 const EPOCH_MS: i64 = 946_684_800_000;
 
+/// The type `bytea`. Its domains count as it.
+pub(crate) const BINARY_TYPE: u32 = 17;
+
 /// The values of a row as text; `None` is NULL. They share one allocation, and none with other rows.
 pub(crate) type ColumnValues = Vec<Option<Bytes>>;
 
@@ -35,6 +38,10 @@ pub(crate) enum SlotMessage {
     Commit {
         end: Lsn,
     },
+    /// A domain over `bytea`, which the next `Relation` uses.
+    BinaryDomain {
+        type_oid: u32,
+    },
     /// The columns of a table, before its first row and after each change.
     Relation {
         table: u32,
@@ -44,7 +51,7 @@ pub(crate) enum SlotMessage {
         table: u32,
         values: ColumnValues,
     },
-    /// An update, a deletion, a truncation, a type or an origin.
+    /// An update, a deletion, a truncation, another type or an origin.
     Other,
 }
 
@@ -77,7 +84,16 @@ impl SlotMessage {
                 let table = bytes.try_get_u32().ok()?;
                 Some(Self::Insert { table, values: tuple(bytes.strip_prefix(b"N")?)? })
             }
-            b'U' | b'D' | b'T' | b'Y' | b'O' | b'M' => Some(Self::Other),
+            b'Y' => {
+                let type_oid = bytes.try_get_u32().ok()?;
+                // The schema and the name are those of the base type. `pg_catalog` is empty.
+                Some(if bytes == b"\0bytea\0" {
+                    Self::BinaryDomain { type_oid }
+                } else {
+                    Self::Other
+                })
+            }
+            b'U' | b'D' | b'T' | b'O' | b'M' => Some(Self::Other),
             _ => None,
         }
     }

@@ -9,5 +9,5 @@ mod tls;
 pub use address::DatabaseAddress;
 pub(crate) use connection::{DatabaseConnection, text_of};
 pub(crate) use login::{ConnectionPurpose, RELAY_APPLICATION, connect};
-pub(crate) use messages::{ColumnValues, SentColumn, SlotMessage, standby_status};
+pub(crate) use messages::{BINARY_TYPE, ColumnValues, SentColumn, SlotMessage, standby_status};
 pub(crate) use postgres_protocol::escape::{escape_identifier, escape_literal};
