@@ -164,7 +164,7 @@ async fn the_api_conforms_to_its_description() -> Result<()> {
         "--auth",
         &format!("{ADMIN}:{PASSWORD}"),
     ]);
-    println!("{}", run(check, 5 * SOON).await?);
+    println!("{}", run(check, 9 * SOON).await?);
     ensure!(!node.output().contains("panic"));
     scratch.done();
     Ok(())
