@@ -39,7 +39,7 @@ use ottla_model::{
 
 use crate::State;
 use crate::semantics::{LOSS_FENCES_PRODUCERS_FROM, TRANSACTIONAL_IDS_EXPIRED_MAX};
-use crate::tables::transactions::{PendingOffset, Transaction, precedes_loss};
+use crate::tables::transactions::{PendingOffset, Transaction};
 use crate::view_changes::{ViewChanges, view_extent};
 
 type ProducerResult = Result<ProducerIdAndEpoch, Refusal>;
@@ -259,7 +259,6 @@ impl State {
             let epoch = ProducerEpoch(0);
             let entry = TransactionEntry { epoch, previous: None, state, started, ..entry };
             let producer = self.new_producer_id();
-            assert!(!precedes_loss(producer, &self.tracker), "I-TXN: {producer} is fenced");
             self.store_ended(producer, entry, 0);
         }
     }
@@ -267,7 +266,8 @@ impl State {
     /// Fences a producer from before the last loss, whether its transactional id is known or not. No id has such a
     /// producer at any feature level, so this only chooses the refusal.
     fn check_after_loss(&self, producer: ProducerIdAndEpoch) -> Result<(), Refusal> {
-        if precedes_loss(producer.id, &self.tracker) { Err(Refusal::Fenced) } else { Ok(()) }
+        let is_lost = self.transactions.precedes_loss(producer.id, &self.tracker);
+        if is_lost { Err(Refusal::Fenced) } else { Ok(()) }
     }
 
     /// A transactional id, unless an epoch or a transaction of it has ended after the log entry `seen`.

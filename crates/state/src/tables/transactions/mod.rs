@@ -93,13 +93,16 @@ fn weight(text: &str) -> u64 {
     TRANSACTION_ENTRY_BYTES + text.len() as u64
 }
 
-/// Whether a producer id was assigned before the last accepted loss, or in the time that it gave up.
-pub(crate) fn precedes_loss(producer: ProducerId, tracker: &ChangeTracker) -> bool {
-    let next = tracker.counters.next_producer_id.0;
-    (0..next - next % PRODUCER_IDS_SKIPPED).contains(&producer.0)
-}
-
 impl Transactions {
+    /// Whether a producer id was assigned before the last accepted loss, or in the time that it gave up.
+    ///
+    /// Ordinary assignments also pass a multiple of the skipped ids. Unlike a loss, that leaves producers in this table.
+    pub(crate) fn precedes_loss(&self, producer: ProducerId, tracker: &ChangeTracker) -> bool {
+        let next = tracker.counters.next_producer_id.0;
+        (0..next - next % PRODUCER_IDS_SKIPPED).contains(&producer.0)
+            && self.of_producer(producer).is_none()
+    }
+
     /// The transactional id with this name.
     pub fn get(&self, id: &TransactionalId) -> Option<&Arc<Transaction>> {
         self.of_producer(*self.by_id.get(id)?)
@@ -305,7 +308,7 @@ impl Transactions {
     ) -> Result<(), BatchRefusal> {
         let sender = batch.producer.ok_or(BatchRefusal::UnknownTransaction)?;
         if tracker.counters.feature_level >= LOSS_FENCES_PRODUCERS_FROM
-            && precedes_loss(sender.id, tracker)
+            && self.precedes_loss(sender.id, tracker)
         {
             return Err(BatchRefusal::StaleProducerEpoch);
         }

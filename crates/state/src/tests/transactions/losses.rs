@@ -1,5 +1,7 @@
 //! Transactional ids and their producers after an accepted loss, which every restore applies.
 
+use ottla_format::command::AllocateProducerIds;
+
 use super::*;
 use crate::semantics::LOSS_FENCES_PRODUCERS_FROM;
 
@@ -84,4 +86,26 @@ fn only_a_new_instance_writes_after_a_loss() {
     fixture.assert_fenced(old);
     fixture.end(new, true).unwrap();
     assert_eq!(fixture.ends(FIRST), (2, 2));
+}
+
+#[test]
+fn assigning_as_many_ids_as_a_loss_skips_fences_nobody() {
+    let mut fixture = start();
+    let client = fixture.init("t");
+    let allocate = AllocateProducerIds { author: fixture.author, count: u32::MAX - 2 };
+    fixture.apply(CommandBody::AllocateProducerIds(allocate));
+    let before = fixture.state.clone();
+    fixture.apply(CommandBody::AllocateProducerIds(allocate));
+    fixture.add(client, &[FIRST], None).unwrap();
+    assert_eq!(fixture.write(client, FIRST, 0), appended(0));
+    fixture.end(client, true).unwrap();
+
+    // The new producer id after this loss is the last one below a multiple.
+    fixture.state = before;
+    let allocate = AllocateProducerIds { author: fixture.author, count: 1 };
+    fixture.apply(CommandBody::AllocateProducerIds(allocate));
+    fixture.lose();
+    fixture.assert_fenced(client);
+    let new = fixture.init("t").modern();
+    assert_eq!(fixture.write(new, FIRST, 0), appended(0));
 }
