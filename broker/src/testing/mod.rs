@@ -44,7 +44,7 @@ pub struct World {
     pub broker: Broker,
     pub control: MemoryControl,
     pub metrics: Arc<Metrics>,
-    store: Arc<dyn Store>,
+    pub store: Arc<dyn Store>,
 }
 
 impl World {
