@@ -383,9 +383,9 @@ impl ControlPlane for BrokenRule {
             RuleDefect::EpochNotShown => {
                 Box::new(WatchWithout(watch, |change| matches!(change, Change::LeaderEpoch(_))))
             }
-            RuleDefect::AbsentBrokersNotShown => {
-                Box::new(WatchWithout(watch, |change| matches!(change, Change::AbsentBrokers(_))))
-            }
+            RuleDefect::AbsentBrokersNotShown => Box::new(WatchWithout(watch, |change| {
+                matches!(change, Change::AbsentBrokers(_) | Change::BrokerAbsent(_))
+            })),
             RuleDefect::RevocationNotShown => Box::new(WatchWithout(
                 watch,
                 |change| matches!(change, Change::Security(change) if matches!(**change, SecurityChange::Remove(_))),

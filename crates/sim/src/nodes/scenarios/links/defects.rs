@@ -21,6 +21,11 @@ pub async fn append_despite_fence(
     control: Arc<dyn ControlPlane>,
     mut append: AppendCopies,
 ) -> Result<AppliedCommand, CallError> {
+    // An earlier look at the lease could precede the worker's freeze.
+    let applied = control.propose(CommandBody::AppendCopies(append.clone())).await?;
+    if !matches!(applied.reply, CommandReply::CopiesAppended(Err(_))) {
+        return Ok(applied);
+    }
     let present = control.held_lease(append.job).await?;
     if let Some(lease) = present.filter(|lease| lease.epoch != append.output.lease) {
         append.output.lease = lease.epoch;

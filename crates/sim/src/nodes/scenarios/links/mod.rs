@@ -169,9 +169,15 @@ impl Sites<'_> {
         Ok(find(self).expect("it was just found"))
     }
 
-    /// Gives the link to the other broker while its worker is frozen, for less than a session.
+    /// Gives the link to the other broker while its worker is frozen just after an upload, for less than a session.
     fn replace_frozen_worker(&mut self) -> Result<(), Violation> {
         let worker = self.worker()?;
+        self.servers[worker].store.forget_requests();
+        // A link that has stopped uploads nothing, and fails its promotion.
+        let end_ms = self.world.now_ms + 3_000;
+        self.until("time stands", |sites| {
+            sites.world.now_ms >= end_ms || !sites.servers[worker].store.puts().is_empty()
+        })?;
         self.servers[worker].frozen_until_ms = self.world.now_ms + 3_000;
         let other = WEST[usize::from(worker == WEST[0])];
         for is_paused in [true, false] {
