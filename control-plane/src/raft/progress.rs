@@ -33,6 +33,8 @@ pub struct RaftProgress {
     pub last: Option<LogId>,
     /// The sets of voters, as of the last applied entry.
     pub voters: Vec<BTreeSet<u64>>,
+    /// The same as of the last entry of the log. These decide what is committed.
+    pub effective_voters: Vec<BTreeSet<u64>>,
     /// The last entry that each node has acknowledged to this one, while it leads.
     pub acknowledged: BTreeMap<u64, LogId>,
 }
@@ -59,6 +61,7 @@ impl RaftProgress {
             committed: metrics.local_committed.as_ref().map(log_id),
             last,
             voters: position.membership.voters,
+            effective_voters: metrics.membership_config.membership().get_joint_config().clone(),
             acknowledged,
         }
     }

@@ -243,8 +243,8 @@ impl RaftChecker {
         self.evaluations.check("R3", has_it, facts)
     }
 
-    /// R5: a majority has the leader's own entries before it applies them. Only one set of voters is considered:
-    /// while it changes, the next one can be in force already. R14: no follower loses what it has acknowledged.
+    /// R5: a majority has the leader's own entries before it applies them. A change of one voter needs no joint step,
+    /// and is in force before it is applied, so either set counts. R14: no follower loses what it has acknowledged.
     fn check_followers(
         &mut self,
         leader: &RaftProgress,
@@ -253,7 +253,10 @@ impl RaftChecker {
         let is_own = |entry: &LogId| (entry.term, entry.node) == (leader.term, leader.node);
         if let (Some(entry), [voters]) = (leader.applied.filter(is_own), &leader.voters[..]) {
             let facts = || format!("{entry} is not on a majority of {voters:?}: {all:?}");
-            self.evaluations.check("R5", is_on_majority(entry, voters, all), facts)?;
+            let has_it = |voters: &BTreeSet<u64>| is_on_majority(entry, voters, all);
+            let holds =
+                has_it(voters) || matches!(&leader.effective_voters[..], [next] if has_it(next));
+            self.evaluations.check("R5", holds, facts)?;
         }
         for node in all {
             if let Some(entry) = acknowledged(node, leader) {
