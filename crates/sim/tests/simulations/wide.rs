@@ -4,7 +4,9 @@ use ottla_sim::nodes::wide::{WidePhase, WidePlan};
 
 /// The run itself checks the invariants, and the progress of every client.
 fn assert_zone_restarts(zone_brokers: usize) {
-    let report = WidePlan { zone_brokers, awaits_merge: false, has_defect: false }.run().unwrap();
+    let report = WidePlan { zone_brokers, awaits_merge: false, has_defect: false }
+        .run()
+        .expect("every promise holds");
     assert!(!report.has_event("start given up"));
     for phase in [WidePhase::Kill, WidePhase::Stop] {
         assert_eq!(report.count(phase, "brokers that write again"), zone_brokers as u64);
