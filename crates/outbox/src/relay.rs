@@ -149,7 +149,7 @@ impl<'a> TableRelay<'a> {
             };
             Box::pin(first.complete(stored)).await?;
             // The next connection may need its place among the WAL senders.
-            replication.close().await?;
+            timeout(STOP_MAX, replication.close()).await.map_err(|_| replication.silence())??;
             return Ok(None);
         }
 
