@@ -76,6 +76,22 @@ async fn outcome(fetch: PendingFetch) -> FetchOutcome {
     fetch.records(|_, outcome| outcome).await.unwrap().topics.remove(0).partitions.remove(0)
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_caller_that_repeats_its_fetch_during_a_stop_does_not_spin() {
+    let _network = ottla_test_kit::TestNetwork::default().enter();
+    let world = World::start().await;
+    let service = world.broker.service().clone();
+    let topic = create(&service, "t").await;
+    let repeated = async {
+        service.until_draining().await;
+        let began = Instant::now();
+        outcome(fetch(&service, topic, 0)).await;
+        began.elapsed()
+    };
+    let (waited, _) = tokio::join!(repeated, world.broker.drain());
+    assert!(!waited.is_zero() && waited < Duration::from_secs(1), "{waited:?}");
+}
+
 #[tokio::test]
 async fn records_are_produced_and_fetched_without_a_socket() {
     let world = World::start().await;

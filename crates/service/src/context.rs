@@ -186,6 +186,15 @@ impl Context {
         self.stop.until(StopPhase::Draining).await;
     }
 
+    /// Ends the wait of a fetch when the broker stops. A later fetch still waits briefly: a caller in this process has no
+    /// connection to lose, and would repeat it in a busy loop.
+    pub(crate) async fn until_stop_ends_fetch(&self) {
+        match self.stop.has_reached(StopPhase::Draining) {
+            true => delay(limits::DRAINING_FETCH_WAIT_MAX).await,
+            false => self.until_draining().await,
+        }
+    }
+
     /// Reads the cluster's settings again and again: other brokers change them, too. Never returns.
     pub async fn follow_cluster_settings(&self) {
         loop {

@@ -343,6 +343,9 @@ pub const FAREWELL_MAX: Duration = Duration::from_millis(2_500);
 pub const RETURNED_PRODUCER_TIME: std::ops::Range<Duration> =
     Duration::from_millis(500)..Duration::from_secs(10);
 
+/// The wait of a fetch that begins while the broker drains.
+pub const DRAINING_FETCH_WAIT_MAX: Duration = Duration::from_millis(50);
+
 /// The wait of a fetch whose client should leave, and does so only between two fetches.
 pub const LEAVING_FETCH_WAIT_MAX: Duration = Duration::from_millis(250);
 

@@ -44,7 +44,7 @@ impl RecordReader<'_> {
             fetched = reader.fetch(request) => fetched,
             // The broker stops, the client has left, or a response behind this one needs memory:
             // respond with the records that there are.
-            () = self.context.until_draining() => reader.fetch(at_once.clone()).await,
+            () = self.context.until_stop_ends_fetch() => reader.fetch(at_once.clone()).await,
             () = self.long_poll.interrupted() => reader.fetch(at_once.clone()).await,
             () = denied => reader.fetch(at_once.clone()).await,
         };

@@ -181,7 +181,7 @@ impl PendingExchange {
             tokio::select! {
                 biased;
                 () = session.until_closed() => return,
-                () = context.until_draining() => return,
+                () = context.until_stop_ends_fetch() => return,
                 () = self.long_poll.interrupted() => deadline = Instant::now(),
                 () = sleep_until(deadline.min(Instant::now() + pause)) => {}
                 () = appended.changed() => {}
