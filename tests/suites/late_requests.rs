@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, DeleteTopicsRequest, EndTxnRequest, InitProducerIdRequest,
     ProducerId, TransactionalId,
 };
+use kafka_protocol::protocol::Request;
 use ottla_env::delay;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::committed::{self, client_config};
@@ -27,6 +29,24 @@ const TRANSACTION_VERSION: i16 = 3;
 /// Longer than an impatient client waits, and shorter than a session.
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 
+/// Repeats a request after a retriable error, as clients do. On a busy machine every broker has pauses.
+async fn until_accepted<R: Request>(
+    client: &mut RawClient,
+    version: i16,
+    request: &R,
+    error_code: impl Fn(&R::Response) -> i16,
+) -> Result<R::Response> {
+    let wait = Wait::new("an accepted request", SOON);
+    loop {
+        let response = client.call(version, request).await?;
+        let Some(error) = ResponseError::try_from_code(error_code(&response)) else {
+            return Ok(response);
+        };
+        ensure!(error.is_retriable(), "API {}: {error}", R::KEY);
+        wait.pause().await?;
+    }
+}
+
 /// A transactional producer at one broker.
 struct Writer {
     client: RawClient,
@@ -41,8 +61,9 @@ impl Writer {
         let init = InitProducerIdRequest::default()
             .with_transactional_id(Some(id.clone()))
             .with_transaction_timeout_ms(900_000);
-        let assigned = client.call(version::INIT_PRODUCER_ID, &init).await?;
-        ensure!(assigned.error_code == 0, "{assigned:?}");
+        let assigned =
+            until_accepted(&mut client, version::INIT_PRODUCER_ID, &init, |reply| reply.error_code)
+                .await?;
         let next = ProducerSequence {
             producer_id: assigned.producer_id.0,
             epoch: assigned.producer_epoch,
@@ -60,12 +81,17 @@ impl Writer {
             .with_v3_and_below_producer_id(ProducerId(self.next.producer_id))
             .with_v3_and_below_producer_epoch(self.next.epoch)
             .with_v3_and_below_topics(vec![partition]);
-        self.client.call(TRANSACTION_VERSION, &add).await?;
+        until_accepted(&mut self.client, TRANSACTION_VERSION, &add, |reply| {
+            reply.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        })
+        .await?;
         let batch = topic::batch(&[value.to_owned()], 1_000, Some(self.next))?;
         let produce = topic::produce_request(TOPIC, 0, topic::as_transactional(&batch))
             .with_transactional_id(Some(self.id.clone()));
-        let response = self.client.call(version::PRODUCE, &produce).await?;
-        ensure!(response.responses[0].partition_responses[0].error_code == 0, "{response:?}");
+        until_accepted(&mut self.client, version::PRODUCE, &produce, |reply| {
+            reply.responses[0].partition_responses[0].error_code
+        })
+        .await?;
         self.next.sequence += 1;
         Ok(())
     }
@@ -79,8 +105,9 @@ impl Writer {
     }
 
     async fn end(&mut self, commits: bool) -> Result<()> {
-        let response = self.client.call(TRANSACTION_VERSION, &self.end_request(commits)).await?;
-        ensure!(response.error_code == 0, "{response:?}");
+        let end = self.end_request(commits);
+        until_accepted(&mut self.client, TRANSACTION_VERSION, &end, |reply| reply.error_code)
+            .await?;
         Ok(())
     }
 }

@@ -298,6 +298,9 @@ pub const IDEMPOTENT_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A request that is found within this time after a pause may have arrived during it.
 pub const PAUSE_BACKLOG: Duration = Duration::from_millis(250);
 
+/// A gap in the pulse of this length extends the pause in whose backlog it begins. It exceeds [`PULSE_INTERVAL`].
+pub const STALL_MIN: Duration = Duration::from_millis(300);
+
 /// The pause between two looks at the access to the store, and between the probes of a broker that has lost it.
 pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 

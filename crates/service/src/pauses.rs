@@ -9,13 +9,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::limits::{PAUSE_BACKLOG, PAUSE_MIN, PULSE_INTERVAL};
+use crate::limits::{PAUSE_BACKLOG, PAUSE_MIN, PULSE_INTERVAL, STALL_MIN};
 
 /// A time in which this process did not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pause {
     pub began: Instant,
     pub length: Duration,
+}
+
+impl Pause {
+    fn backlog_end(self) -> Instant {
+        self.began + self.length + PAUSE_BACKLOG
+    }
 }
 
 /// The pulse of a process, with its last pause. Clones share it.
@@ -42,7 +48,7 @@ impl Pauses {
     /// The pause through which a request may have waited. `found` is the earliest time at which a running broker would
     /// have seen it.
     pub fn of_request(&self, found: Instant) -> Option<Pause> {
-        self.pulse().filter(|pause| found < pause.began + pause.length + PAUSE_BACKLOG)
+        self.pulse().filter(|pause| found < pause.backlog_end())
     }
 
     /// Notes that the process runs, and returns the last pause.
@@ -57,6 +63,12 @@ impl Pauses {
                 milliseconds = length.as_millis(),
                 "this process was paused; refusing the requests that clients may have given up"
             );
+        } else if let Some(pause) = &mut pulse.last_pause
+            && length >= STALL_MIN
+            && began < pause.backlog_end()
+        {
+            // Its requests may still be unread, for example while the process waits for its pages.
+            pause.length = now - pause.began;
         }
         pulse.last_pause
     }
@@ -84,5 +96,20 @@ mod tests {
         delay(PAUSE_BACKLOG).await;
         assert_eq!(pauses.of_request(Instant::now()), None);
         assert_eq!(pauses.of_request(before), Some(pause));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_right_after_a_pause_is_part_of_it() {
+        let pauses = Pauses::default();
+        let watched = pauses.clone();
+        tokio::spawn(async move { watched.watch().await });
+        delay(PULSE_INTERVAL).await;
+        for gap in [PAUSE_MIN, STALL_MIN] {
+            advance(gap).await;
+            assert!(pauses.of_request(Instant::now()).is_some(), "after {gap:?}");
+        }
+        delay(2 * PAUSE_BACKLOG).await;
+        advance(STALL_MIN).await;
+        assert_eq!(pauses.of_request(Instant::now()), None, "a later stall is no pause");
     }
 }
