@@ -87,7 +87,7 @@ async fn respond_by_id(
         match found {
             Ok(found) => {
                 request.topics.push(topic.with_name(kafka_text(found.name.as_str()).into()));
-                known.push(Uuid::from_u128(found.id.0));
+                known.push(Uuid::from_u128(found.client_id().0));
             }
             Err(kind) => refused.push(refused_topic(topic, kind)),
         }

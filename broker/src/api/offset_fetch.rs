@@ -30,6 +30,7 @@
 //!
 //! Source: `OffsetFetchRequest.json`, `OffsetMetadataManager.fetchOffsets`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopics;
@@ -174,7 +175,9 @@ async fn respond_by_id(
     mut request: OffsetFetchRequest,
 ) -> (OffsetFetchResponse, Option<Reservation>) {
     let named = request.groups.iter().flat_map(|group| group.topics.iter().flatten());
-    let ids = named.map(|topic| topic_id(&topic.unknown_tagged_fields)).collect();
+    let ids: Vec<_> = named.map(|topic| topic_id(&topic.unknown_tagged_fields)).collect();
+    let requested: BTreeSet<_> = ids.iter().copied().collect();
+    let lists_all: Vec<bool> = request.groups.iter().map(|group| group.topics.is_none()).collect();
     let mut found = groups.topics_by_id(AclOperation::Describe, ids).await.into_iter();
     let mut refused = vec![Vec::new(); request.groups.len()];
     for (group, refused) in request.groups.iter_mut().zip(&mut refused) {
@@ -187,13 +190,15 @@ async fn respond_by_id(
         }
     }
     let (mut response, memory) = respond(groups, version, request).await;
-    for (group, refused) in
-        response.groups.iter_mut().zip(refused).filter(|(group, _)| group.error_code == 0)
-    {
+    let results = response.groups.iter_mut().zip(refused.into_iter().zip(lists_all));
+    for (group, (refused, lists_all)) in results.filter(|(group, _)| group.error_code == 0) {
         for topic in &mut group.topics {
-            match groups.described_topic(TopicKey::Name(&topic.name)) {
-                Some(found) => topic.topic_id = Uuid::from_u128(found.id.0),
-                // It was deleted meanwhile.
+            let id =
+                groups.described_topic(TopicKey::Name(&topic.name)).map(|found| found.client_id());
+            // Java resets a partition whose id is missing from the response.
+            match id.filter(|id| lists_all || requested.contains(id)) {
+                Some(id) => topic.topic_id = Uuid::from_u128(id.0),
+                // It was deleted or replaced meanwhile.
                 None => group.error_code = errors::group(GroupError::Loading).code(),
             }
         }

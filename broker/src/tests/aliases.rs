@@ -12,6 +12,7 @@ use ottla_service::records::{
 use ottla_service::{NewAlias, PartitionsOf, ServiceErrorKind as Kind, TopicDeletion};
 use ottla_test_kit::TestNetwork;
 use ottla_test_kit::share::requests;
+use ottla_wire::codec::TOPIC_ID;
 
 use super::logins::text;
 use super::{create, fetch, fetched, metadata, name, produce, produced};
@@ -293,5 +294,38 @@ async fn a_share_group_has_one_position_under_both_names() {
         let shown = format!("{acquired:?}");
         assert!(shown.contains(topic) && shown.contains(&format!("b{value:?}")), "{shown}");
         queue.acknowledge(&[(&acquired[0], AcknowledgeType::Accept)]).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn offsets_by_id_return_under_the_id_of_the_request() {
+    use offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+    use offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+
+    let _network = TestNetwork::default().enter();
+    let (_world, mut client) = renamed().await;
+    for (used, offset) in [("new", 3), ("old", 4)] {
+        let id = client.call(12, &metadata(used)).await.topics[0].topic_id;
+        let id_field = || [TOPIC_ID.with(id.as_u128().cast_signed())].into();
+        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+        let topic = OffsetCommitRequestTopic::default()
+            .with_unknown_tagged_fields(id_field())
+            .with_partitions(vec![partition]);
+        let commit = OffsetCommitRequest::default()
+            .with_group_id(GroupId(text("g")))
+            .with_topics(vec![topic]);
+        let committed = client.call(10, &commit).await.topics.remove(0);
+        assert_eq!((committed.topic_id, committed.partitions[0].error_code), (id, 0), "{used}");
+
+        let topic = OffsetFetchRequestTopics::default()
+            .with_unknown_tagged_fields(id_field())
+            .with_partition_indexes(vec![0]);
+        let group = OffsetFetchRequestGroup::default()
+            .with_group_id(GroupId(text("g")))
+            .with_topics(Some(vec![topic]));
+        let response =
+            client.call(10, &OffsetFetchRequest::default().with_groups(vec![group])).await;
+        let read = &response.groups[0].topics[0];
+        assert_eq!((read.topic_id, read.partitions[0].committed_offset), (id, offset), "{used}");
     }
 }
