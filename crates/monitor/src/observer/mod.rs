@@ -19,6 +19,7 @@
 //! | `series` | the metrics, within their bounds |
 
 mod checks;
+mod commands;
 mod groups;
 mod iceberg;
 mod links;

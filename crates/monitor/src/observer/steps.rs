@@ -6,8 +6,9 @@ use ottla_control_api::{CallError, ControlPlane, DocumentRead, TypedCalls as _, 
 use ottla_format::command::DocumentRange;
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::{OwnerHead, OwnerKeys};
-use ottla_model::{NamespaceName, PartitionIndex, quoted, shell_word};
+use ottla_model::{PartitionIndex, quoted};
 
+use super::commands::command;
 use super::topics::{ObservedTopic, ObservedTopics};
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
@@ -80,15 +81,8 @@ fn first_gap(topic: &ObservedTopic, hold: &RecordHold) -> Option<String> {
 fn finding(id: &str, evidence: Vec<String>) -> Finding {
     let message = format!("records that step input {} needs are deleted", quoted(id));
     let remedy = "expire the steps that have them, or open the input with skip_deleted; delete an unused input";
-    let (namespace, name) = NamespaceName::split(id);
-    let command = match shell_word(name).filter(|_| !name.starts_with('-')) {
-        Some(word) => format!("ottla source describe {word}"),
-        None => "ottla source list".to_owned(),
-    };
-    let within =
-        if namespace.is_default() { String::new() } else { format!(" --namespace {namespace}") };
     Finding::new("step_input_loses_records", None, message, remedy)
         .with_evidence(evidence)
-        .with_command(command + &within)
+        .with_command(command("source describe", id, "source list"))
         .naming_transactional_id(Some(id))
 }

@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use ottla_model::{printable, quoted, shell_word};
+use ottla_model::{printable, quoted};
 
 use super::failures::failures;
 use crate::activity::MemberChanges;
 use crate::client_failure::ClientFailure;
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
+use crate::observer::commands::command;
 use crate::observer::groups::ObservedGroup;
 use crate::observer::{LagPoint, Observation, ObserverOptions, seconds_since};
 
@@ -278,15 +279,4 @@ fn stalled_group(seen: &Observation, group: &ObservedGroup) -> Finding {
     Finding::new("group_stalled", None, format!("group {} {problem}", quoted(id)), remedy)
         .with_evidence(reasons.chain(evidence))
         .with_command(command("group lag", id, "group list"))
-}
-
-/// A command about a name that a client has chosen: one word, and never a flag. `listing` stands in for a name that
-/// no quoting keeps whole in all shells.
-fn command(words: &str, name: &str, listing: &str) -> String {
-    match shell_word(name) {
-        Some(word) => {
-            format!("ottla {words} {}{word}", if name.starts_with('-') { "-- " } else { "" })
-        }
-        None => format!("ottla {listing}"),
-    }
 }
