@@ -136,3 +136,31 @@ async fn a_purge_names_a_pipeline_and_waits_only_for_its_unread_records() -> Res
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn a_source_alias_that_leaves_and_returns_starts_no_second_instances() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-moved-alias")?;
+    let (server, pipeline) = start(&scratch).await?;
+    topic::create(&server.bootstrap(), "other", 1).await?;
+    server.ask("alias create feed orders").await?;
+    let mut single = definition(json!([{"name": "a", "outputs": [{"name": "x"}]}]));
+    single["source"] = "feed".into();
+    pipeline.apply(&single).await?;
+    pipeline.order(0..1).await?;
+    pipeline.succeed(&pipeline.tasks("a", 1).await?[0], 1).await?;
+    pipeline.until("/counts/completed", 1).await?;
+
+    let move_alias = async |target: &str| {
+        topic::delete(&server.bootstrap(), "feed").await?;
+        server.ask(&format!("alias create feed {target}")).await
+    };
+    move_alias("other").await?;
+    pipeline.until("/error", "leads to another topic").await?;
+    pipeline.order(1..2).await?;
+    move_alias("orders").await?;
+    let tasks = Value::from(pipeline.tasks("a", 2).await?);
+    ensure!(column(&tasks, "/source/value") == json!([0, 1]), "{tasks}");
+    scratch.done();
+    Ok(())
+}

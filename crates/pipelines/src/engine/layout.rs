@@ -79,19 +79,49 @@ impl EngineLayout {
         for (slot, name) in slots.into_iter().zip(&read) {
             results.insert(slot, readable(access, name, found.next().flatten())?);
         }
-        let name = &documents.present().definition.source;
-        let source = access.find_topic(name).await.and_then(|topic| {
-            if let Some(source) = &topic {
-                access.check_source(source).map_err(PipelineError::conflict)?;
-                check_not_copied_again(source, &documents.progress.source)?;
-                for output in &outputs {
-                    check_no_loop(source, output).map_err(PipelineError::conflict)?;
-                }
-            }
-            readable(access, name, topic)
-        });
+        let source = Box::pin(find_source(access, documents, &outputs)).await;
         Ok(Self { source: source.map_err(|error| error.message), results, targets })
     }
+}
+
+async fn find_source(
+    access: PipelineAccess<'_>,
+    documents: &PipelineDocuments,
+    outputs: &[ClientTopic],
+) -> PipelineResult<InputTopic> {
+    let name = &documents.present().definition.source;
+    let topic = access.find_topic(name).await?;
+    if let Some(source) = &topic {
+        access.check_source(source).map_err(PipelineError::conflict)?;
+        for output in outputs {
+            check_no_loop(source, output).map_err(PipelineError::conflict)?;
+        }
+        check_no_topic_left(access, source, &documents.progress.source).await?;
+        check_not_copied_again(source, &documents.progress.source)?;
+    }
+    readable(access, name, topic)
+}
+
+/// A pipeline has positions in one topic, and keeps them while that exists: an alias can return to it.
+async fn check_no_topic_left(
+    access: PipelineAccess<'_>,
+    source: &ClientTopic,
+    read: &TopicPositions,
+) -> PipelineResult<()> {
+    if source.id == read.topic {
+        return Ok(());
+    }
+    let earlier = access.service.growth().partitions(read.topic).await;
+    let earlier =
+        earlier.map_err(|error| PipelineError::during("find the earlier source", error.kind))?;
+    if earlier.is_empty() {
+        return Ok(());
+    }
+    Err(PipelineError::conflict(format!(
+        "the source {} leads to another topic than before: make it an alias of the earlier one to continue there; to \
+         read the new one, let the instances end, delete the pipeline, and apply it again",
+        source.name
+    )))
 }
 
 /// A new topic is read from its beginning. A mirror begins with the records of the topic that it has replaced.

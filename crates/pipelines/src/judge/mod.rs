@@ -137,7 +137,7 @@ impl PipelineJudge {
         let version = Arc::clone(self.documents.present());
         let progress = &mut self.documents.progress;
         let key = InstanceId { partition, offset: source.offset, topic: progress.source.topic };
-        // An alias can return to an earlier topic, whose instance may still run.
+        // No instance replaces one that still runs.
         if !is_of_type(source, &version.definition.event_types) || self.instances.contains(key) {
             progress.counts.filtered += 1;
             return;
