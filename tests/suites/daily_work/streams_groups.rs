@@ -34,12 +34,16 @@ impl CountingMember {
             }],
             ..Default::default()
         };
+        Self::join_with(node, vec![subtopology]).await
+    }
+
+    async fn join_with(node: &Ottla, subtopologies: Vec<WireSubtopology>) -> Result<Self> {
         let next = StreamsGroupHeartbeatRequest {
             group_id: "counter".into(),
             member_id: "member".into(),
             process_id: Some("process".into()),
             rebalance_timeout_ms: 300_000,
-            topology: Some(WireTopology { epoch: 0, subtopologies: vec![subtopology] }),
+            topology: Some(WireTopology { epoch: 0, subtopologies }),
             active_tasks: Some(Vec::new()),
             standby_tasks: Some(Vec::new()),
             warmup_tasks: Some(Vec::new()),
@@ -135,6 +139,48 @@ async fn a_streams_group_shows_its_topology_and_tasks_and_is_reset_and_deleted()
     ensure!(lag["items"][1]["topic"] == "words" && lag["items"][1]["committed"] == 0, "{lag:#}");
     operator.ask("group delete counter --yes").await?;
     operator.run("group describe counter", b"", 4).await?;
+    drop(node);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_reset_moves_a_repartition_topic_only_by_name() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    const BY_KEY: &str = "counter-key-repartition";
+    let scratch = Scratch::new("daily-streams-reset")?;
+    let node = Ottla::start_new(&scratch).await?;
+    let operator = Operator { bootstrap: node.bootstrap() };
+    for name in ["words", BY_KEY] {
+        topic::create(&node.bootstrap(), name, 1).await?;
+        operator.run(&format!("topic produce {name}"), b"word\n", 0).await?;
+    }
+    let keying = WireSubtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["words".into()],
+        repartition_sink_topics: vec![BY_KEY.into()],
+        ..Default::default()
+    };
+    let counting = WireSubtopology {
+        subtopology_id: "1".into(),
+        repartition_source_topics: vec![WireInternalTopic {
+            name: BY_KEY.into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let member = CountingMember::join_with(&node, vec![keying, counting]).await?;
+    member.leave().await?;
+    let both = format!("group reset-offsets counter --topic words,{BY_KEY} --to latest --yes");
+    let (_, warnings) = operator.run(&both, b"", 0).await?;
+    ensure!(warnings.contains("looks like a repartition topic"), "{warnings}");
+
+    operator.ask("group reset-offsets counter --to earliest --yes").await?;
+    let lag: Value = serde_json::from_str(&operator.ask("group lag counter -o json").await?)?;
+    for (at, name, committed) in [(0, BY_KEY, 1), (1, "words", 0)] {
+        let row = &lag["items"][at];
+        ensure!(row["topic"] == name && row["committed"] == committed, "{lag:#}");
+    }
     drop(node);
     scratch.done();
     Ok(())

@@ -54,7 +54,7 @@ pub struct ResetRequest<'a> {
     pub rule: ResetRule,
     /// The cut of [`ResetRule::ToCut`].
     pub cut: Option<ResetCut<'a>>,
-    /// The topics; none stands for all in which the group has an offset.
+    /// The topics; none stands for all in which the group has an offset, except a streams group's repartition topics.
     pub topics: Vec<TopicMention>,
     /// The partitions of each topic; none stands for all.
     pub partitions: &'a [i32],
@@ -76,14 +76,20 @@ pub async fn plan_reset(
     request: &ResetRequest<'_>,
 ) -> Result<ResetPlan, Failure> {
     let ResetRequest { group, rule, .. } = *request;
-    let is_shared = match describe_group(client, group).await? {
+    let described = describe_group(client, group).await?;
+    let is_shared = match &described {
         Some(described) => {
-            check_inactive(&described).map(|()| described.row.group_protocol == SHARE)?
+            check_inactive(described).map(|()| described.row.group_protocol == SHARE)?
         }
         None if request.may_create => false,
         None => return Err(missing_group(group).with_advice("--create with --topic creates it")),
     };
-    let (places, partitions) = selected_partitions(client, request, is_shared).await?;
+    let topology = described.and_then(|described| described.topology).unwrap_or_default();
+    // The application writes their records again from its inputs, so a rewind would count them twice.
+    let repartition_topics =
+        topology.into_iter().flat_map(|part| part.repartition_source_topics).collect();
+    let (places, partitions) =
+        selected_partitions(client, request, is_shared, &repartition_topics).await?;
     let targets = rule.targets(&partitions).map_err(|BeyondEveryEnd { offset, longest }| {
         let (topic, partition) = &places[longest];
         let range = partitions[longest].log_start..partitions[longest].high_watermark;
@@ -124,7 +130,21 @@ pub async fn plan_reset(
         let time = position_text(position);
         client.note(&format!("note: {time} is in the future; a time without a zone is in UTC"));
     }
+    warn_of_repartition_topic(client, group, &moves);
     Ok(ResetPlan { moves, is_shared })
+}
+
+/// With the classic protocol, only its name shows a repartition topic.
+fn warn_of_repartition_topic(client: &ClusterClient, group: &str, moves: &OffsetMoves) {
+    let mut topics = moves.changes().map(|one| &one.topic);
+    if let Some(topic) =
+        topics.find(|topic| topic.starts_with(group) && topic.ends_with("-repartition"))
+    {
+        client.note(&format!(
+            "warning: {topic} looks like a repartition topic of Kafka Streams, whose records would count twice or \
+             not at all; name only the input topics with --topic"
+        ));
+    }
 }
 
 /// Stores the offsets of a plan.
@@ -144,12 +164,14 @@ async fn selected_partitions(
     client: &mut ClusterClient,
     request: &ResetRequest<'_>,
     is_shared: bool,
+    only_by_name: &BTreeSet<String>,
 ) -> Result<(Vec<NamedPartition>, Vec<ResetPartition>), Failure> {
     let committed = positions(client, request.group, is_shared).await?;
     let mut topics: BTreeMap<&str, Vec<&[i32]>> = BTreeMap::new();
     if request.topics.is_empty() {
         topics
             .extend(committed.keys().map(|(topic, _)| (topic.as_str(), vec![request.partitions])));
+        topics.retain(|topic, _| !only_by_name.contains(*topic));
     }
     for (topic, own) in &request.topics {
         topics.entry(topic).or_default().push(if own.is_empty() {

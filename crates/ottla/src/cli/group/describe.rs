@@ -77,7 +77,7 @@ fn not_ready_text(reason: Option<&str>, missing: BTreeSet<String>) -> String {
     }
     let topics = Vec::from_iter(missing).join(", ");
     format!(
-        "{reason}\nNo task runs until these topics exist: {}; see `ottla doctor`.\n\n",
+        "{reason}\nNo task runs, and none of these topics exist: {}; see `ottla doctor`.\n\n",
         printable(&topics)
     )
 }

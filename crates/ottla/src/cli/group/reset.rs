@@ -39,7 +39,7 @@ pub struct ResetOffsetsArgs {
     /// Topic, or some of its partitions as `orders:0,1`; repeatable [default: --all-topics]
     #[arg(short, long, value_name = "TOPIC", value_parser = selection, alias = "topics")]
     topic: Vec<TopicSelection>,
-    /// Reset every topic in which the group has an offset.
+    /// Reset every topic in which the group has an offset, except a streams group's repartition topics.
     #[arg(long, conflicts_with = "topic")]
     all_topics: bool,
     /// Partitions of each topic, comma-separated [default: all]
