@@ -61,7 +61,7 @@
 //!
 //! A partition in use takes a few words and up to [`crate::limits::RECENT_EXTENTS_PER_PARTITION`] extents;
 //! another one takes nothing. All partitions together keep at most [`crate::limits::RECENT_EXTENTS_MAX`] extents, with at most
-//! [`crate::limits::RECENT_EXTENTS_INLINE_BYTES_MAX`] by value. The oldest are evicted first.
+//! [`crate::limits::RECENT_EXTENTS_INLINE_BYTES_MAX`] by value. The oldest are evicted first; expired ones with the next commit.
 
 mod brokers;
 mod partitions;

@@ -104,6 +104,7 @@ struct QueuedExtent {
     base_offset: Offset,
     /// Bytes that the extent holds by value.
     inline_bytes: usize,
+    seen: Instant,
 }
 
 impl EvictionQueue {
@@ -123,17 +124,18 @@ impl EvictionQueue {
         self.inline_bytes = self.extents.iter().map(|extent| extent.inline_bytes).sum();
     }
 
-    fn push(&mut self, partition: PartitionId, extent: &Extent) {
+    fn push(&mut self, partition: PartitionId, extent: &Extent, seen: Instant) {
         let (base_offset, inline_bytes) = (extent.base_offset, extent.inline_bytes());
         self.inline_bytes += inline_bytes;
-        self.extents.push_back(QueuedExtent { partition, base_offset, inline_bytes });
+        self.extents.push_back(QueuedExtent { partition, base_offset, inline_bytes, seen });
     }
 
-    /// The next extent to evict, while there are too many or they hold too many bytes.
-    fn pop_surplus(&mut self) -> Option<QueuedExtent> {
+    /// The next extent to evict, while there are too many, they hold too many bytes, or it is too old for a fetch.
+    fn pop_surplus(&mut self, now: Instant) -> Option<QueuedExtent> {
         let is_full =
             self.len() > RECENT_EXTENTS_MAX || self.inline_bytes > RECENT_EXTENTS_INLINE_BYTES_MAX;
-        let oldest = if is_full { self.extents.pop_front() } else { None };
+        let oldest =
+            self.extents.pop_front_if(|oldest| is_full || now - oldest.seen > RECENT_EXTENT_LIFE);
         self.inline_bytes -= oldest.as_ref().map_or(0, |extent| extent.inline_bytes);
         oldest
     }
@@ -361,7 +363,7 @@ impl PartitionViews {
                 view.recent.clear();
             }
             view.recent.push_back(SeenExtent { extent: Arc::clone(extent), at });
-            evictions.push(partition, extent);
+            evictions.push(partition, extent, at);
             if view.recent.len() > RECENT_EXTENTS_PER_PARTITION {
                 view.recent.pop_front();
             }
@@ -372,11 +374,11 @@ impl PartitionViews {
         view.trim();
         view.notify();
         drop(shard);
-        self.evict_surplus(evictions);
+        self.evict_surplus(evictions, at);
     }
 
-    fn evict_surplus(&self, evictions: &mut EvictionQueue) {
-        while let Some(QueuedExtent { partition, base_offset, .. }) = evictions.pop_surplus() {
+    fn evict_surplus(&self, evictions: &mut EvictionQueue, now: Instant) {
+        while let Some(QueuedExtent { partition, base_offset, .. }) = evictions.pop_surplus(now) {
             let mut shard = self.shard(partition);
             let Some(view) = shard.get_mut(&partition) else { continue };
             if view.recent.front().is_some_and(|seen| seen.extent.base_offset == base_offset) {

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use super::partitions::PartitionViews;
 use super::{PartitionSet, View};
 use crate::limits::{
-    PARTITION_UNUSED_AFTER, RECENT_EXTENTS_INLINE_BYTES_MAX, RECENT_EXTENTS_PER_PARTITION,
-    VIEW_TOPIC_BYTES,
+    PARTITION_UNUSED_AFTER, RECENT_EXTENT_LIFE, RECENT_EXTENTS_INLINE_BYTES_MAX,
+    RECENT_EXTENTS_PER_PARTITION, VIEW_TOPIC_BYTES,
 };
 
 fn partition(index: i32) -> PartitionId {
@@ -182,6 +182,18 @@ async fn inline_bytes_are_bounded_and_the_oldest_extents_are_evicted() {
     let full = world.held();
     world.reset(ClusterView::default()).await;
     assert!(world.held() < full - RECENT_EXTENTS_INLINE_BYTES_MAX as i64 / 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn extents_that_are_too_old_for_a_fetch_leave_the_memory() {
+    let world = World::new().await;
+    world.changes(vec![grown(0, 0, 1)]).await;
+    let with_one = world.held();
+    world.changes((1..10).map(|at| grown(0, at, at + 1)).collect()).await;
+    assert!(world.held() > with_one);
+    ottla_env::delay(RECENT_EXTENT_LIFE + Duration::from_secs(1)).await;
+    world.changes(vec![grown(1, 0, 1)]).await;
+    assert_eq!(world.held(), with_one);
 }
 
 #[tokio::test]
