@@ -86,6 +86,19 @@ fn a_directory_has_files_of_its_own_and_is_listed_above() {
     });
 }
 
+#[test]
+fn a_removed_file_can_be_read_while_it_is_open() {
+    on_every_disk(|directory| {
+        let file = directory.create("file").unwrap();
+        file.write_at(b"kept", 0).unwrap();
+        directory.remove("file").unwrap();
+        directory.sync().unwrap();
+        let mut read = [0; 4];
+        file.read_at(&mut read, 0).unwrap();
+        assert_eq!(&read, b"kept");
+    });
+}
+
 /// Linux keeps them in its page cache, where they count as written.
 #[test]
 fn writes_of_a_failed_sync_can_be_read_and_are_durable_only_when_they_are_written_again() {

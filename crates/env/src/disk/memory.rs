@@ -85,6 +85,8 @@ struct FileContent {
     unsynced: Vec<FileChange>,
     /// The first unsynced changes, as many as there were when a sync failed.
     forgotten: usize,
+    /// Each open file has a clone.
+    handle: Arc<()>,
 }
 
 #[derive(Debug)]
@@ -210,7 +212,8 @@ impl MemoryDisk {
         let content = &mut state.files[file];
         edit(&mut content.present);
         let present = std::mem::take(&mut content.present);
-        *content = FileContent { durable: present.clone(), present, ..Default::default() };
+        let handle = Arc::clone(&content.handle);
+        *content = FileContent { durable: present.clone(), present, handle, ..Default::default() };
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryDiskState> {
@@ -252,6 +255,17 @@ impl MemoryDiskState {
 
     fn file(&self, path: &str) -> io::Result<usize> {
         self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    /// Frees the bytes of the files that are closed, and that no loss of power can bring back.
+    fn free_removed_files(&mut self) {
+        let named: BTreeSet<_> = self.names.values().chain(self.durable_names.values()).collect();
+        for (at, file) in self.files.iter_mut().enumerate() {
+            if !named.contains(&at) && Arc::strong_count(&file.handle) == 1 {
+                file.present = Vec::new();
+                file.durable = Vec::new();
+            }
+        }
     }
 
     fn unsynced_names(&self) -> BTreeSet<&String> {
@@ -320,8 +334,9 @@ impl MemoryDirectory {
         format!("{}{name}", self.prefix)
     }
 
-    fn open_file(&self, file: usize) -> Arc<dyn DiskFile> {
-        Arc::new(MemoryFile { disk: self.disk.clone(), file })
+    fn open_file(&self, state: &MemoryDiskState, file: usize) -> Arc<dyn DiskFile> {
+        let handle = Arc::clone(&state.files[file].handle);
+        Arc::new(MemoryFile { disk: self.disk.clone(), file, _handle: handle })
     }
 }
 
@@ -348,12 +363,12 @@ impl Directory for MemoryDirectory {
         let file = state.files.len();
         state.files.push(FileContent::default());
         state.names.insert(path, file);
-        Ok(self.open_file(file))
+        Ok(self.open_file(&state, file))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = self.disk.lock().file(&self.path(name))?;
-        Ok(self.open_file(file))
+        let state = self.disk.lock();
+        Ok(self.open_file(&state, state.file(&self.path(name))?))
     }
 
     fn open_directory(&self, name: &str) -> io::Result<Arc<dyn Directory>> {
@@ -383,6 +398,7 @@ impl Directory for MemoryDirectory {
         durable_names.retain(|path, _| !is_here(path));
         let present = names.iter().filter(|(path, _)| is_here(path));
         durable_names.extend(present.map(|(path, file)| (path.clone(), *file)));
+        state.free_removed_files();
         Ok(())
     }
 
@@ -404,6 +420,7 @@ impl Directory for MemoryDirectory {
 struct MemoryFile {
     disk: MemoryDisk,
     file: usize,
+    _handle: Arc<()>,
 }
 
 impl DiskFile for MemoryFile {
