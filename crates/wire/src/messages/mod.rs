@@ -14,10 +14,6 @@ use kafka_protocol::protocol::StrBytes;
 use self::declare::{api_messages, structures};
 pub use self::streams::*;
 
-/// A group could not be deleted, for the reason in its message.
-pub const GROUP_DELETION_FAILED: ResponseError = ResponseError::Unknown(134);
-/// The description of a topology could not be stored.
-pub const STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: ResponseError = ResponseError::Unknown(135);
 /// No controller has the id.
 pub const CONTROLLER_ID_NOT_REGISTERED: ResponseError = ResponseError::Unknown(136);
 
