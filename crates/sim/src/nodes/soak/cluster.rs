@@ -50,6 +50,8 @@ const WAIT_MS_MAX: u64 = 120_000;
 /// The log of the light load takes as many hours to fill these, as that of a busy cluster for the defaults.
 const SNAPSHOT_ENTRIES: u32 = 5_000;
 const LOG_FILE_SIZE: &str = "512KiB";
+/// The light load fills it in a few days. It would need months for the default.
+const CACHE_SIZE: &str = "2MiB";
 
 /// The features that are off by default.
 const FEATURES: [(&str, &str); 5] = [
@@ -88,6 +90,7 @@ fn with_default_times(mut place: ServerPlace) -> ServerPlace {
         !name.contains("__MERGE__") && !name.contains("__SWEEP__") && *name != INLINE_IN_NEW_CLUSTER
     });
     place.set(("OTTLA__CONTROLLER__LOG_FILE_SIZE", LOG_FILE_SIZE));
+    place.set(("OTTLA__CACHE__BYTES", CACHE_SIZE));
     place.snapshot_entries = SNAPSHOT_ENTRIES;
     place.view_lag.share = 0.0;
     place

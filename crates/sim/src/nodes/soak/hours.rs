@@ -22,6 +22,8 @@ const FAILED_TURNS_MAX: u64 = 6;
 /// The Raft entries about which the checker keeps notes: more than any controller is behind.
 const CHECKED_ENTRIES: u64 = 20_000;
 
+const WEEK_HOURS: u64 = 7 * 24;
+
 /// The terms of a run.
 #[derive(Clone, Copy)]
 pub struct SoakPlan {
@@ -81,6 +83,9 @@ impl SoakRun {
                 let now = real_seconds();
                 self.print_progress(hour, now - day_began, &samples);
                 day_began = now;
+            }
+            if (hour + 1).is_multiple_of(WEEK_HOURS) {
+                self.journal.print_tables();
             }
         }
         self.journal.check_all_have_succeeded();

@@ -57,6 +57,10 @@ impl SoakJournal {
         entries.findings.add(finder, 1);
     }
 
+    pub fn hour(&self) -> u64 {
+        lock(&self.0).hour
+    }
+
     pub fn count_fault(&self, name: &str) {
         lock(&self.0).faults.add(name, 1);
     }

@@ -35,6 +35,8 @@ mod series;
 
 use std::fs::File;
 use std::process::Command;
+use std::thread;
+use std::time::Duration;
 
 pub use self::series::{FlatnessRule, SeriesUnit, SoakSeries};
 
@@ -55,6 +57,9 @@ const MINIATURE: &str = "OTTLA_SOAK_MINIATURE";
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// The real time in which an hour must end.
+const HOUR_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// The beginning of each line about a broken promise.
 const FINDING: &str = "broken: ";
@@ -79,6 +84,8 @@ pub(super) fn run_here(seed: u64) {
     let file = std::env::var_os(TRACE);
     let log = Trace::new(file.map(|path| File::create(path).expect("the log can be written")));
     tracing::subscriber::set_global_default(LogLines(log.clone())).expect("nobody else logs");
+    let watched = journal.clone();
+    drop(thread::spawn(move || end_stalled_run(&watched)));
     let last_journal = journal.clone();
     let last_log = log.clone();
     std::panic::set_hook(Box::new(move |panic| {
@@ -94,6 +101,16 @@ pub(super) fn run_here(seed: u64) {
     journal.print_tables();
     if !journal.print_verdict() {
         std::process::exit(101);
+    }
+}
+
+/// A task that never waits keeps the simulated time from advancing.
+fn end_stalled_run(journal: &SoakJournal) {
+    loop {
+        let hour = journal.hour();
+        #[expect(clippy::disallowed_methods, reason = "the real time counts")]
+        thread::sleep(HOUR_TIME_MAX);
+        assert!(journal.hour() > hour, "L1: hour {hour} has no end after {HOUR_TIME_MAX:?}");
     }
 }
 

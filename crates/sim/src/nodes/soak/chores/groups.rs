@@ -1,4 +1,4 @@
-//! The chores of consumer, share and Streams groups. Each uses a group that lasts, and a new one that is left to expire.
+//! The chores of consumer, share and Streams groups. Each uses a group that lasts, and a new one that expires or is deleted.
 //! In every second hour the member of the new one disappears without a word.
 
 use std::time::Duration;
@@ -7,10 +7,10 @@ use anyhow::Context as _;
 use ottla_env::delay;
 use ottla_groups::streams::topology::{InternalTopic, StreamsTopology, Subtopology};
 use ottla_groups::streams::{ProcessChanges, StreamsHeartbeat, StreamsLeave};
-use ottla_groups::{ConsumerEpoch, ConsumerLeave};
+use ottla_groups::{ConsumerEpoch, ConsumerLeave, GroupError};
 use ottla_model::ClientName;
 use ottla_service::records::{AcknowledgeType, ShareConsumer};
-use ottla_service::{ResourceKind, ServiceError};
+use ottla_service::{ResourceKind, ServiceError, ServiceErrorKind};
 
 use super::shift::{ChoreShift, POLL_WAIT, has_value, poll_until, promise};
 
@@ -81,6 +81,17 @@ pub async fn share(shift: ChoreShift) -> anyhow::Result<()> {
     let mut lasting = join(LASTING_SHARE_GROUP);
     release_and_accept(&mut lasting, &value).await?;
     Ok(Box::pin(lasting.close()).await?)
+}
+
+/// As in Kafka, a share group never expires. The member of the hour before has surely lost its session.
+pub async fn delete_share_group(shift: ChoreShift) -> anyhow::Result<()> {
+    let Some(hour) = shift.hour.checked_sub(1) else { return Ok(()) };
+    let group = ChoreShift { hour, ..shift.clone() }.name("workers");
+    let deletion = shift.service.groups(&shift.caller).delete_groups(vec![group.as_str().into()]);
+    match Box::pin(deletion).await.remove(0) {
+        Ok(()) | Err(ServiceErrorKind::Group(GroupError::GroupNotFound)) => Ok(()),
+        Err(kind) => Err(ServiceError::from(kind).into()),
+    }
 }
 
 /// Releases each record once, and then accepts it. I-SHARE: the delivery count of a released record rises.

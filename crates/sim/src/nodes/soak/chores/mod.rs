@@ -76,7 +76,7 @@ pub const CHORES: &[SoakChore] = &[
     SoakChore::new("storage class", step!(records::write_old_record)).every(12),
     SoakChore::new("classic groups", step!(wire::join_classic_groups)),
     SoakChore::new("consumer groups", step!(groups::consume)).cleaned(step!(groups::delete_config)),
-    SoakChore::new("share groups", step!(groups::share)),
+    SoakChore::new("share groups", step!(groups::share)).cleaned(step!(groups::delete_share_group)),
     SoakChore::new("Streams groups", step!(groups::stream))
         .cleaned(step!(groups::delete_changelog)),
     SoakChore::new("users", step!(security::use_user)).cleaned(step!(security::delete_user)),
@@ -141,7 +141,18 @@ pub async fn set_up(shift: ChoreShift) -> anyhow::Result<()> {
     records::set_up(&shift).await?;
     groups::set_up(&shift).await?;
     security::set_up(&shift).await?;
-    applications::set_up(&shift).await
+    applications::set_up(&shift).await?;
+    keep_events_for_a_week(&shift).await;
+    Ok(())
+}
+
+/// With its default of 30 days, the topic would still fill after the warm-up. A job creates it.
+async fn keep_events_for_a_week(shift: &ChoreShift) {
+    let topic = ClusterTopic::Events.name();
+    let week = Some("604800000");
+    while shift.configure(ResourceKind::TOPIC, topic, "retention.ms", week).await.is_err() {
+        delay(shift.minutes(1)).await;
+    }
 }
 
 /// The planted leak: tasks that never end, each with some memory and an entry of the state that nobody deletes.
