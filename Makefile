@@ -31,7 +31,7 @@ endif
 .DEFAULT_GOAL := help
 .PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
 	programs test-programs librdkafka tools test-tools release-tools simulations sim soak wide fuzz e2e suites faults torture endurance fix verify \
-	rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink library test-bindings
+	verify-library rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink library test-bindings
 
 test test-release test-long simulations sim soak wide faults torture endurance: export OPTIMISED ?= 1
 # These describe the binary that users get.
@@ -69,25 +69,25 @@ test: ## Runs the unit tests, the simulations and the end-to-end suites; install
 # Two things at a time, as installations and end-to-end tests often wait.
 test-phases:
 	$(MAKE) --jobs=2 test-tools test-programs
-	$(MAKE) --jobs=2 --keep-going suites unit simulations
+	$(MAKE) --jobs=2 --keep-going suites unit simulations DEFECTS=0
 
 test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from the last release, each client library (RELEASE=0: with the binary of `make test`)
 	@$(REPORT) $(MAKE) release-phases
 
-# The suites are last, because they wait for Cargo's lock while `make verify` runs beside them.
+# The suites are first: they need Cargo's lock, which `make verify` takes later when it runs beside them.
 release-phases:
 	$(MAKE) --jobs=2 release-tools $(PACKAGED_BUILD)
-	$(MAKE) --keep-going deploy-suites test-bindings test-kubernetes release-suites
+	$(MAKE) --keep-going release-suites deploy-suites test-bindings test-kubernetes
 
 release-suites:
 	$(PHASE) $(TEST) --test suites -- --ignored cluster::upgrade clients::smoke
 
-test-long: ## Runs the checks outside CI: all suites at full length against the release binary, ten simulated hours, `rustdoc`, `deny`
+test-long: ## Runs the checks outside CI: all suites at full length against the release binary, ten simulated hours, `verify-library`, `rustdoc`, `deny`
 	@$(REPORT) $(MAKE) long-phases
 
 long-phases: build tools release-tools
 	tests/tools/install.sh flink spark beam duckdb
-	OTTLA_LONG=1 $(MAKE) --keep-going suites simulations rustdoc deny ONLY=--include-ignored HOURS=10
+	OTTLA_LONG=1 $(MAKE) --keep-going suites simulations verify-library rustdoc deny ONLY=--include-ignored HOURS=10
 	$(PHASE) $(TEST) --lib -- --ignored
 
 check: ## Runs the unit tests of all crates (ONLY=name for some)
@@ -135,8 +135,9 @@ release-tools: librdkafka
 	$(PHASE) tests/tools/install.sh --release
 
 HOURS := 1
-simulations: librdkafka ## Runs the tests of crates/sim, with an hour of clusters from the same seeds every time (HOURS=n)
-	$(PHASE) $(SIMULATE) --skip for_long
+DEFECTS := 1
+simulations: librdkafka ## Runs the tests of crates/sim, with an hour of clusters from the same seeds every time (HOURS=n; DEFECTS=0 plants no defects in clusters)
+	OTTLA_SIM_DEFECTS=$(DEFECTS) $(PHASE) $(SIMULATE) --skip for_long $(if $(filter 0,$(DEFECTS)),--skip clusters::planted)
 	OTTLA_SIM_FOR=$(HOURS) OTTLA_SIM_SEED=1 tests/tools/phase.sh simulated-hours $(SIMULATE) for_long --nocapture
 
 sim: librdkafka
@@ -189,7 +190,10 @@ verify: librdkafka ## Checks format, lints and types; changes no source
 	tests/lint/run.sh
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --locked --workspace $(SUITES) $(SIMULATIONS) -- -D warnings
-	$(CARGO) clippy --locked -p ottla --no-default-features -- -D warnings
+
+# Its features differ, so Cargo checks most crates a second time.
+verify-library: ## Lints the crate without its default features
+	$(PHASE) $(CARGO) clippy --locked -p ottla --no-default-features -- -D warnings
 
 # `--examples` gives rustdoc the features of clippy, and so the same builds of the dependencies.
 rustdoc: librdkafka ## Writes the documentation of the source to target/doc, and checks its links

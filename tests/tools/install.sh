@@ -37,10 +37,10 @@ LANES=(
 )
 
 CLIENTS="librdkafka go java kcat node old-confluent python"
-OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring postgres prometheus promtool rsyslog vault versitygw"
+OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring postgres promtool rsyslog vault versitygw"
 OF_RELEASE="$CLIENTS node-native rskafka deploy-tests helm last-release promtool"
 OF_RELEASE+=" binding-tests java-binding pkg-config ruby valgrind"
-OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests rust-tests"
+OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests prometheus rust-tests"
 
 say() { printf 'tools: %s\n' "$*"; }
 has() { command -v "$1" >/dev/null 2>&1; }

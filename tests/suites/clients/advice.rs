@@ -48,6 +48,7 @@ fn the_page_recommends_the_settings_that_are_tested() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn recommended_settings_store_records_at_a_low_rate() -> Result<()> {
     ottla_tests::isolate!(Heavy, "versitygw", "java", "python", "go", "node");
     try_advice(&[Rate::Low], |client| !client.is_slow_to_install()).await

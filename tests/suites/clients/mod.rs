@@ -213,6 +213,7 @@ async fn groups_continue_behind_deleted_records() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn groups_and_admin_methods_of_every_client_work_in_a_cluster() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("groups-cluster")?;
@@ -307,6 +308,7 @@ impl HalfRead {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn further_libraries_go_on_where_their_groups_were_before_a_kill() -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "go", "node");
     read_halves_around_kill(Route::Inline, |client| !client.is_slow_to_install()).await

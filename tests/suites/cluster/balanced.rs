@@ -71,6 +71,7 @@ async fn shown_brokers(bootstrap: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn main_libraries_keep_their_brokers_and_their_groups_while_a_zone_scales() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go");
     scale_a_zone(main_libraries()).await

@@ -146,6 +146,7 @@ pub(super) async fn until_all_write(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn no_main_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go");
     change_brokers(main_libraries()).await

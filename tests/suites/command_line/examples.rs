@@ -276,6 +276,7 @@ async fn the_examples_of_links_work_beside_a_source() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_other_examples_work_on_a_cluster() -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw", "python");
     let scratch = Scratch::new("examples-cluster")?;

@@ -46,6 +46,7 @@ const SETTINGS: &str = "\
     kafka->west.plugin.discovery=service_load\n";
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn mirror_maker_copies_topics_and_groups() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-mirror-maker")?;

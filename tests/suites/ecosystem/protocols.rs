@@ -43,6 +43,7 @@ impl Application {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn a_running_application_changes_its_protocol_and_back() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-protocols")?;

@@ -66,6 +66,7 @@ struct LiveFeed {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn a_live_kafka_moves_with_its_offsets_through_kills() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let mut both = ClusterMove::start("links-moving").await?;

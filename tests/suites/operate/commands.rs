@@ -91,6 +91,7 @@ async fn one_node_reaches_the_clients_logs_and_settings_of_all() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn benchmarks_read_all_that_they_write_and_leave_no_topic_on_ottla_and_kafka() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("operate-bench")?;

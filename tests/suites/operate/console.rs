@@ -19,6 +19,7 @@ use super::workload::client_config;
 
 /// Leaves a screenshot of each page in `target/console`.
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console")?;
@@ -34,6 +35,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_console_agrees_with_the_commands_and_audits_its_changes() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console-work")?;
@@ -131,6 +133,7 @@ async fn run_in_chromium(
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_api_conforms_to_its_description() -> Result<()> {
     ottla_tests::isolate!(Heavy, "monitoring");
     let scratch = Scratch::new("console-api")?;

@@ -22,6 +22,7 @@ use super::workload::{Workload, client_config};
 use super::{shell, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn faults_of_the_store_are_cured_and_every_dashboard_has_data() -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw", "prometheus");
     let scratch = Scratch::new("drills-store")?;

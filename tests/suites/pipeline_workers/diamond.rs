@@ -146,6 +146,7 @@ fn long_plan() -> Vec<Kill> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn every_instance_of_a_diamond_completes_once_through_kills_of_workers_brokers_and_the_leader()
 -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "java", "node");

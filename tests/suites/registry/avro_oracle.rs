@@ -79,6 +79,7 @@ fn is_moved_branch(outcome: &str) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn texts_and_verdicts_are_those_of_java_and_accepted_changes_read() -> Result<()> {
     ottla_tests::isolate!(Light, "java");
     let scratch = Scratch::new("avro-oracle")?;

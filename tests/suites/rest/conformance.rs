@@ -39,6 +39,7 @@ async fn check(scratch: &Scratch, node: &Ottla, api: &ApiClient, name: &str) -> 
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_registry_conforms_to_its_description() -> Result<()> {
     ottla_tests::isolate!(Heavy, "monitoring");
     let scratch = Scratch::new("registry-openapi")?;
@@ -52,6 +53,7 @@ async fn the_registry_conforms_to_its_description() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_rest_api_conforms_to_its_description() -> Result<()> {
     ottla_tests::isolate!(Heavy, "monitoring");
     let scratch = Scratch::new("rest-openapi")?;

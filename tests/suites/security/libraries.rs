@@ -118,6 +118,7 @@ async fn with_kcat(bootstrap: &str, topic: &str, files: &[String]) -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn every_library_works_with_each_mechanism_that_it_has() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go", "node");
     use_each_mechanism(Client::every().filter(|client| !client.is_slow_to_install())).await

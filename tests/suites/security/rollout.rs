@@ -148,6 +148,7 @@ async fn load(bootstrap: String, topic: &str, end: &Path, login: Vec<String>) ->
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn a_running_cluster_is_secured_and_gets_new_certificates_under_load() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("security-rollout")?;

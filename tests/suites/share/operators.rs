@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::*;
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn the_tools_of_kafka_consume_describe_reset_and_delete() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("share-tools")?;

@@ -54,6 +54,7 @@ impl Copier {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn every_library_copies_each_record_exactly_once() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka", "python", "go");
     let scratch = Scratch::new("transactions-copiers")?;

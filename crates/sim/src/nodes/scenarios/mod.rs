@@ -58,6 +58,8 @@ use crate::protocol::checker::Violation;
 pub(super) const SCENARIO: &str = "OTTLA_SIM_SCENARIO";
 /// The variable that plants the scenario's defect.
 const PLANTED: &str = "OTTLA_SIM_PLANTED";
+/// The variable whose value 0 leaves out the runs with planted defects.
+const RUNS_DEFECTS: &str = "OTTLA_SIM_DEFECTS";
 
 /// The subjects of the scenarios.
 #[derive(Clone, Copy, Debug)]
@@ -225,7 +227,8 @@ impl Scenario {
     fn check(&self, seed: u64) -> Result<(), String> {
         let report = report_of(self.process(seed))?;
         println!("{}: passes in {} ms", self.name, report.simulated_ms());
-        let Some((defect, promise)) = self.defect else { return Ok(()) };
+        let defect = self.defect.filter(|_| number(RUNS_DEFECTS) != Some(0));
+        let Some((defect, promise)) = defect else { return Ok(()) };
         let mut planted = self.process(seed);
         planted.env(PLANTED, "1");
         if let Ok(trace) = std::env::var(TRACE) {
