@@ -281,12 +281,6 @@ fn the_code_map_has_every_crate_above_those_that_it_uses() -> Result<()> {
 
 /// Dependencies that no source of their crate names. The list only gets shorter.
 const UNNAMED: &[&str] = &[
-    "ottla-operations: ottla-authorizer",
-    "ottla-registry: ottla-telemetry",
-    "ottla-registry: tracing",
-    "ottla-schemas: md-5",
-    "ottla-schemas: serde",
-    "ottla-sim: ottla-broker",
     // The packages of other languages load its shared library.
     "ottla-tests: ottla-c",
 ];
@@ -318,6 +312,23 @@ fn every_dependency_is_used() -> Result<()> {
         }
     }
     ensure!(unused.is_empty(), "remove these from their manifests:\n{}", unused.join("\n"));
+    Ok(())
+}
+
+/// Otherwise `cargo test` compiles the crate, and all crates above it, a second time.
+#[test]
+fn tests_turn_on_no_feature_that_a_build_of_the_workspace_lacks() -> Result<()> {
+    let metadata = metadata(&["--no-deps"])?;
+    let mut of_tests = BTreeSet::new();
+    let mut of_builds = BTreeSet::new();
+    let all = list(&metadata, "packages").flat_map(|package| list(package, "dependencies"));
+    for dependency in all.filter(|dependency| text(dependency, "name").starts_with("ottla")) {
+        let features = if dependency["kind"] == "dev" { &mut of_tests } else { &mut of_builds };
+        let name = text(dependency, "name");
+        features.extend(list(dependency, "features").map(|feature| format!("{name} {feature}")));
+    }
+    let extra: Vec<_> = of_tests.difference(&of_builds).collect();
+    ensure!(extra.is_empty(), "only dev-dependencies turn on {extra:?}");
     Ok(())
 }
 
