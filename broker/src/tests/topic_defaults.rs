@@ -156,3 +156,24 @@ async fn words_are_added_to_and_removed_from_the_lists_of_every_resource() {
         assert_eq!(edit(&mut client, BROKER, "1", append).await, refusal.code(), "{config}");
     }
 }
+
+#[tokio::test]
+async fn simultaneous_additions_to_a_list_are_both_kept() {
+    let world = World::start().await;
+    let mut first = world.client().await;
+    let mut second = world.client().await;
+    for (kind, name, config) in [
+        (BROKER, "1", "config.providers"),
+        (CLIENT_METRICS, "all", "metrics"),
+        (GROUP, "g", "streams.rack.aware.assignment.tags"),
+    ] {
+        let append = |word| change(EditKind::APPEND, config, Some(word));
+        let codes = tokio::join!(
+            edit(&mut first, kind, name, append("a")),
+            edit(&mut second, kind, name, append("b"))
+        );
+        assert_eq!(codes, (0, 0), "{config}");
+        let shown = shown_of(&mut first, kind, name, config).await.0;
+        assert!(shown == "a,b" || shown == "b,a", "{config} is {shown}");
+    }
+}

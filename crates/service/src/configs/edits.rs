@@ -35,6 +35,10 @@ impl EditKind {
     pub const APPEND: Self = Self(2);
     /// Removes words from a list.
     pub const SUBTRACT: Self = Self(3);
+
+    pub(crate) fn depends_on_present_value(self) -> bool {
+        self == Self::APPEND || self == Self::SUBTRACT
+    }
 }
 
 /// The change of a topic. Lists are computed from their present values.
@@ -46,7 +50,7 @@ pub(crate) fn topic_change(
     for config in configs {
         let changed = changed_value(config, || list_of_topic(topic, config.name))?;
         insert_once(&mut change.changes, config, changed)?;
-        if [EditKind::APPEND, EditKind::SUBTRACT].contains(&config.kind) {
+        if config.kind.depends_on_present_value() {
             let present = topic.configs.get(config.name).cloned();
             change.expected.insert(config.name.to_owned(), present);
         }

@@ -306,6 +306,10 @@ impl Service {
                     }
                     OtherConfigs::Reset => edits::replacement(set.keys().cloned(), configs),
                 };
+                let _lock = match configs.iter().any(|edit| edit.kind.depends_on_present_value()) {
+                    true => Some(self.context.cluster.list_edit.lock().await),
+                    false => None,
+                };
                 return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
             let compute = |topic: &TopicInfo| {

@@ -100,6 +100,11 @@ pub(super) fn is_for_listeners(config: &str) -> bool {
     config.starts_with("sasl.") || config == "num.network.threads"
 }
 
+/// Whether a config is the size of a thread pool, which Kafka does not let shrink to nothing.
+pub(super) fn is_thread_count(config: &str) -> bool {
+    config.contains(".thread") || config == "num.replica.fetchers"
+}
+
 /// Whether a value has a type.
 pub(super) fn has_type(value: &str, value_type: i8) -> bool {
     let value = value.trim();

@@ -227,6 +227,9 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         {
             invalid(format!("{name} cannot be set for all brokers: name the id of one"))
         }
+        Some((ConfigOrigin::Accepted(_), INT)) if accepted::is_thread_count(base) => {
+            check_range(1, i32::MAX.into())
+        }
         Some((ConfigOrigin::Accepted(_), value_type)) if accepted::has_type(value, value_type) => {
             Ok(())
         }
@@ -293,6 +296,8 @@ mod tests {
             ("sasl.login.refresh.buffer.seconds", "40000", "1", Some(Kind::InvalidConfig)),
             ("group.share.assignor.offload.enable", "yes", "", Some(Kind::InvalidConfig)),
             ("metric.reporters", "", "", None),
+            ("background.threads", "-1", "1", Some(Kind::InvalidConfig)),
+            ("num.replica.fetchers", "0", "", Some(Kind::InvalidConfig)),
             ("listener.name.outer.sasl.kerberos.service.name", "kafka", "1", None),
             ("listener.name.outer.num.network.threads", "4", "", None),
             ("listener.name.outer.log.retention.ms", "4", "", Some(Kind::InvalidRequest)),
