@@ -67,6 +67,11 @@ struct FailedAttempts {
 }
 
 impl LinkState {
+    /// Whether the last attempt has failed, and no call has followed for long.
+    fn is_abandoned(&self, now: Instant) -> bool {
+        matches!(self, Self::Failed(failed) if failed.retry_at + IDLE_TIMEOUT < now)
+    }
+
     fn link(&self) -> Result<Arc<Link>, RpcError> {
         match self {
             Self::Open(link) => Ok(link.clone()),
@@ -201,11 +206,6 @@ impl Peers {
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.0.metrics
     }
-
-    /// Forgets a peer that left the cluster. Its connections close when their calls have ended.
-    pub fn forget(&self, peer: &HostPort) {
-        self.0.links().retain(|(address, ..), _| address != peer);
-    }
 }
 
 fn no_answer(within: Duration) -> String {
@@ -267,6 +267,11 @@ impl PeerLinks {
                 }
                 LinkState::Failed(failed) => failures = failed.count,
             }
+        }
+        if !links.contains_key(&key) {
+            // Replaced nodes leave their addresses behind.
+            let now = Instant::now();
+            links.retain(|_, state| !state.borrow().is_abandoned(now));
         }
         let (sender, state) = watch::channel(LinkState::Opening);
         links.insert(key.clone(), state.clone());
@@ -362,5 +367,26 @@ async fn close_when_idle(connections: Weak<PeerLinks>, key: LinkKey, link: Weak<
             links.remove(&key);
         }
         return;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_test_kit::TestNetwork;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn addresses_that_are_no_longer_called_are_forgotten() {
+        let network = TestNetwork::default();
+        let _network = network.enter();
+        let local = LocalNode::new(BrokerId(1), None);
+        let peers = Peers::new(local, Metrics::new(), VitalTasks::default(), Random::seeded(1));
+        for port in 1..=3 {
+            let address = HostPort::new("127.0.0.1".to_owned(), port);
+            assert!(peers.identify(&address, IDLE_TIMEOUT).await.is_err());
+            assert_eq!(peers.0.links().len(), 1);
+            ottla_env::delay(2 * IDLE_TIMEOUT).await;
+        }
     }
 }

@@ -340,7 +340,7 @@ async fn connections_close_when_idle_and_open_again() {
     let stream = peers.open(&server.host(), StreamMethod::Propose, Bytes::new(), WITHIN).await;
     ottla_env::delay(Duration::from_secs(200)).await;
     assert_eq!(connections.get(), 1);
-    peers.forget(&server.host());
+    drop(peers);
     assert_eq!(connections.get(), 1);
     drop(stream);
     ottla_env::delay(Duration::from_millis(10)).await;
