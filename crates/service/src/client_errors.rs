@@ -35,7 +35,7 @@ const LASTING_TIME: Duration = Duration::from_secs(10);
 /// The least time for which a lasting error is reported after its last occurrence.
 const REPORTED_TIME_MIN: Duration = Duration::from_secs(30);
 
-/// The pause between two sweeps of a full table.
+/// The pause between two sweeps for forgotten errors.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
 
 /// The client id in the key of a series.
@@ -305,7 +305,7 @@ impl ErrorShares {
     }
 
     fn make_room(&mut self, client: ClientKey, now: Instant) -> Option<()> {
-        if self.count == ERRORS_MAX && self.swept.is_none_or(|at| now - at >= SWEEP_PAUSE) {
+        if self.swept.is_none_or(|at| now - at >= SWEEP_PAUSE) {
             self.by_client.retain(|_, share| {
                 share.retain(|_, history| !history.is_forgotten(now));
                 !share.is_empty()
@@ -394,6 +394,16 @@ mod tests {
         advance(ErrorPersistence::Refusal.memory()).await;
         errors.note(&key(99, "t"), ErrorPersistence::Refusal, "");
         assert_eq!(errors.0.lock().count, 2, "the error and its series");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rare_errors_do_not_fill_the_table() {
+        let errors = ClientErrors::default();
+        for host in 1..=3 {
+            errors.note(&key(host, "t"), ErrorPersistence::Routine, "");
+            assert_eq!(errors.0.lock().count, 1);
+            advance(ErrorPersistence::Routine.memory()).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]

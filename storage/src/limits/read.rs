@@ -110,9 +110,6 @@ pub const VERIFIED_RANGES_MAX: usize = 64;
 /// object's header or footer.
 pub const UNSERVED_SHARE_MAX: u64 = 16;
 
-/// Objects whose verified header is remembered: 64 bytes each.
-pub const VERIFIED_OBJECTS_MAX: usize = 16_384;
-
 // ---- The cache of a zone -----------------------------------------------------------------------
 
 /// Consecutive blocks with the same owner. An object of the default size has one owner, which reads it with as few

@@ -8,21 +8,18 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_control_api::view::ObjectRef;
 use ottla_format::object::ObjectHeader;
-use ottla_model::{ClusterId, ObjectName};
+use ottla_model::ClusterId;
 use ottla_object_io::{ReadCause, StoreError, keys};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
-use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use super::loaded::{LoadedObjects, part_of};
 use super::plan::{ObjectBlocks, ReadRange, blocks_of};
 use crate::budget::MemoryScale;
-use crate::cache::{Block, BlockKey, BlockReader, BlockSource, Fifo, ReadClass};
-use crate::limits::{
-    BLOCK_BYTES, CATCH_UP_BLOCKS, TAIL_BLOCKS, VERIFIED_OBJECTS_MAX, fetch_blocks_bytes,
-};
+use crate::cache::{Block, BlockKey, BlockReader, BlockSource, ReadClass};
+use crate::limits::{BLOCK_BYTES, CATCH_UP_BLOCKS, TAIL_BLOCKS, fetch_blocks_bytes};
 use crate::zone::BlocksRequest;
 
 /// Loads ranges of objects.
@@ -30,8 +27,6 @@ pub(super) struct ObjectReader {
     blocks: BlockReader,
     cluster: ClusterId,
     metrics: Arc<Metrics>,
-    /// Objects whose header was found to name them.
-    verified: Mutex<Fifo<ObjectName, ()>>,
     /// Permits for blocks from the store that fetches hold.
     tail_blocks: Semaphore,
     catch_up_blocks: Semaphore,
@@ -66,7 +61,6 @@ impl ObjectReader {
             cluster,
             metrics,
             held_bytes,
-            verified: Mutex::new(Fifo::new()),
             tail_blocks: Semaphore::new(TAIL_BLOCKS.at(memory)),
             catch_up_blocks: Semaphore::new(CATCH_UP_BLOCKS.at(memory)),
             memory,
@@ -128,8 +122,8 @@ impl ObjectReader {
         (found, failed)
     }
 
-    /// Verifies, once per object, that the object under the key is the one that the extents name, as soon as its
-    /// first block is read. Before that, key and checksums have to do: no key is ever written twice, so only a
+    /// Verifies that the object under the key is the one that the extents name, whenever its
+    /// first block is read. Otherwise key and checksums have to do: no key is ever written twice, so only a
     /// person who copies objects around could make it another one. The owner of blocks does the same.
     fn verify_header(
         &self,
@@ -137,28 +131,16 @@ impl ObjectReader {
         blocks: &BTreeMap<u64, Arc<Block>>,
     ) -> Result<(), StoreError> {
         let Some(first) = blocks.get(&0) else { return Ok(()) };
-        if self.verified.lock().get(&object.name).is_some() {
-            return Ok(());
-        }
         if blocks.values().any(|block| block.buffer().source() == BlockSource::Owner) {
             return Ok(());
         }
-        let key = keys::object(self.cluster, &object.name);
-        let wrong = match ObjectHeader::decode(first.bytes()) {
-            Ok(header) if header.is_of(&object.name) => None,
-            Ok(_) => Some("its header names another object".to_owned()),
-            Err(error) => Some(error.to_string()),
+        let reason = match ObjectHeader::decode(first.bytes()) {
+            Ok(header) if header.is_of(&object.name) => return Ok(()),
+            Ok(_) => "its header names another object".to_owned(),
+            Err(error) => error.to_string(),
         };
-        if let Some(reason) = wrong {
-            self.remove_damaged(object, &(0..1));
-            return Err(StoreError::Corrupt { key, reason });
-        }
-        let mut verified = self.verified.lock();
-        verified.push(object.name, (), 1);
-        while verified.bytes() > VERIFIED_OBJECTS_MAX {
-            verified.pop();
-        }
-        Ok(())
+        self.remove_damaged(object, &(0..1));
+        Err(StoreError::Corrupt { key: keys::object(self.cluster, &object.name), reason })
     }
 
     /// Blocks for another broker of the zone, in pieces. They come from memory or from the store, and never from a

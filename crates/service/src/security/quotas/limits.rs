@@ -51,7 +51,7 @@ pub const EXPECTED_COST_MAX: Duration = Duration::from_millis(25);
 pub const UNUSED_ACCOUNTS_MAX: usize = 10_000;
 
 /// The least number of new accounts between two sweeps.
-pub const SWEEP_ACCOUNTS_MIN: usize = 1_000;
+pub const SWEEP_ACCOUNTS_MIN: usize = 64;
 
 /// The time between two measurements of the rates of namespaces.
 pub const RATE_TICK: Duration = Duration::from_millis(250);
