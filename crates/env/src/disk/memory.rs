@@ -69,6 +69,8 @@ struct MemoryDiskState {
     durable_names: BTreeMap<String, usize>,
     system_path: Option<PathBuf>,
     files: Vec<FileContent>,
+    /// The numbers that new files can take.
+    free_files: BTreeSet<usize>,
     operations: u64,
     fault: Option<(u64, DiskFault)>,
     has_lost_power: bool,
@@ -257,13 +259,13 @@ impl MemoryDiskState {
         self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Frees the bytes of the files that are closed, and that no loss of power can bring back.
+    /// Frees the files that are closed, and that no loss of power can bring back.
     fn free_removed_files(&mut self) {
         let named: BTreeSet<_> = self.names.values().chain(self.durable_names.values()).collect();
         for (at, file) in self.files.iter_mut().enumerate() {
-            if !named.contains(&at) && Arc::strong_count(&file.handle) == 1 {
-                file.present = Vec::new();
-                file.durable = Vec::new();
+            let is_removed = !named.contains(&at) && Arc::strong_count(&file.handle) == 1;
+            if is_removed && self.free_files.insert(at) {
+                *file = FileContent::default();
             }
         }
     }
@@ -360,8 +362,10 @@ impl Directory for MemoryDirectory {
         if state.names.contains_key(&path) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let file = state.files.len();
-        state.files.push(FileContent::default());
+        let file = state.free_files.pop_first().unwrap_or(state.files.len());
+        if file == state.files.len() {
+            state.files.push(FileContent::default());
+        }
         state.names.insert(path, file);
         Ok(self.open_file(&state, file))
     }
