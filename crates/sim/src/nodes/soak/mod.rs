@@ -46,8 +46,8 @@ use super::log_lines::LogLines;
 use super::runs::{Machines, TRACE, number, process};
 use super::trace::Trace;
 
-/// The speed of the wall clocks. An hour has two minutes of heartbeats, which is room for a fault and the recovery from it.
-pub const PACE: u64 = 30;
+/// The speed of the wall clocks. An hour has 80 seconds of heartbeats, which is room for a fault and the recovery from it.
+pub const PACE: u64 = 45;
 
 const HOURS: &str = "OTTLA_SOAK_HOURS";
 const OTHER_PACE: &str = "OTTLA_SOAK_PACE";

@@ -14,7 +14,7 @@ use ottla_model::AclOperation;
 use ottla_pipelines::{
     PipelineDefinition, PipelineErrorKind, PipelineNames, Pipelines, StageDefinition, StageOutput,
 };
-use ottla_registry::{NewSchema, RegisterOptions, SchemaDeletion, SubjectName};
+use ottla_registry::{NewSchema, RegisterOptions, RegistryErrorKind, SchemaDeletion, SubjectName};
 use ottla_schemas::{SchemaFormat, SchemaKey};
 use ottla_service::records::NewRecord;
 
@@ -56,6 +56,8 @@ pub async fn delete_schema(shift: ChoreShift) -> anyhow::Result<()> {
     let call = shift.registry.call(&shift.caller);
     for deletion in [SchemaDeletion::Soft, SchemaDeletion::Permanent] {
         match Box::pin(call.delete(&subject, None, deletion)).await {
+            // A fault has interrupted an earlier turn between the two steps.
+            Err(error) if error.kind == RegistryErrorKind::SubjectDeleted => {}
             Err(error) if !error.is_not_found() => return Err(error.into()),
             _ => {}
         }

@@ -137,7 +137,7 @@ pub async fn set_up(shift: ChoreShift) -> anyhow::Result<()> {
     for config in [InlineConfigs::ENABLE, ClusterTopic::EVENTS_ENABLE] {
         shift.configure(ResourceKind::BROKER, "", config, Some("true")).await?;
     }
-    shift.create_topic(WIRE_TOPIC, 1, &[]).await?;
+    wire::set_up(&shift).await?;
     records::set_up(&shift).await?;
     groups::set_up(&shift).await?;
     security::set_up(&shift).await?;

@@ -42,8 +42,10 @@ const EARLIEST: i64 = -2;
 const DAY_MS: i64 = 86_400_000;
 /// Kafka's default of `retention.ms`.
 const RETENTION_MS: i64 = 7 * DAY_MS;
-/// A record may wait this long for the younger ones of its extent.
-const RETENTION_LATE_MS: i64 = 2 * DAY_MS;
+/// The topic's `segment.ms`: a record may wait this long for the younger ones of its extent.
+const SEGMENT_MS: i64 = DAY_MS;
+/// Faults delay retention, too.
+const RETENTION_LATE_MS: i64 = SEGMENT_MS + DAY_MS / 2;
 
 /// The batches of the wire topic that were not seen to expire.
 #[derive(Clone)]
@@ -80,6 +82,11 @@ impl WireHistory {
             format!("D3: the first batch is still there after {age_ms} ms")
         })
     }
+}
+
+pub async fn set_up(shift: &ChoreShift) -> anyhow::Result<()> {
+    shift.create_topic(WIRE_TOPIC, 1, &[("segment.ms", &SEGMENT_MS.to_string())]).await?;
+    Ok(())
 }
 
 pub fn check(step: &str, code: i16) -> io::Result<()> {
