@@ -18,6 +18,9 @@ const PREFIX: &str = "OTTLA__";
 /// The texts that templates write for a missing value.
 const NULLS: [&str; 4] = ["null", "Null", "NULL", "<nil>"];
 
+/// The variables of the command line that resemble settings. A node's container has them for its commands.
+const OF_COMMANDS: [&str; 3] = ["OTTLA_TLS_CA", "OTTLA_TLS_CERT", "OTTLA_TLS_KEY"];
+
 /// Parses the variables.
 pub fn read(variables: Vec<(OsString, OsString)>, layers: &mut MergedLayers) {
     for (variable, value) in variables {
@@ -71,6 +74,9 @@ fn before_comment(text: &str) -> Option<&str> {
 
 /// The warning about a variable that looks like a setting and is none.
 fn near_miss(variable: &str) -> Option<String> {
+    if OF_COMMANDS.contains(&variable) {
+        return None;
+    }
     let upper = variable.to_ascii_uppercase().replace(['.', '-'], "_");
     // Kubernetes sets these for each service, such as one named `ottla-admin`.
     if upper.split('_').any(|word| matches!(word, "PORT" | "SERVICE")) {

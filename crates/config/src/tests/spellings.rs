@@ -173,6 +173,7 @@ fn a_variable_that_resembles_a_setting_gets_a_warning() {
         assert!(warnings(name).contains(meant), "{name}: {}", warnings(name));
     }
     let of_others = "OTTLA_PORT OTTLA_SERVICE_HOST OTTLA_ADMIN_PORT OTTLA_KAFKA_PORT_9092_TCP_ADDR \
+                     OTTLA_TLS_CA OTTLA_TLS_CERT OTTLA_TLS_KEY OTTLA_SASL_MECHANISM \
                      OTTLA_ADMIN OTTLA_BOOTSTRAP OTTLA_BIN KAFKA_PORT KAFKA_HEAP_OPTS KAFKA_";
     for name in of_others.split(' ') {
         assert_eq!(warnings(name), "", "{name}");
