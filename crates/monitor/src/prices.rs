@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use ottla_model::StorageClass;
+
 /// The days of a month.
 pub const MONTH_DAYS: u32 = 30;
 /// Its seconds.
@@ -61,7 +63,17 @@ pub fn of_rate(item: &str, per_second: f64) -> f64 {
 
 /// The dollars of a month with so many stored bytes.
 pub fn of_storage(bytes: u64) -> f64 {
-    price("storage") * bytes as f64 / GIB
+    of_storage_in(StorageClass::Standard, bytes)
+}
+
+/// The same in a storage class.
+pub fn of_storage_in(class: StorageClass, bytes: u64) -> f64 {
+    let item = match class {
+        StorageClass::Standard => "storage",
+        StorageClass::Infrequent => "storage-infrequent",
+        StorageClass::Cold => "storage-cold",
+    };
+    price(item) * bytes as f64 / GIB
 }
 
 /// The bytes of some topics that cause costs. Traffic may be totals or rates.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use ottla_control_api::{ExtentTotals, KnownObject, TopicStorage};
 use ottla_format::state::{ExtentLocation, ObjectEntry, ObjectStatus};
-use ottla_model::{ObjectId, StorageClass, TopicId};
+use ottla_model::{ObjectId, TopicId};
 
 use super::State;
-use super::tables::object_index::LEVEL_MAX;
+use super::tables::object_index::{LEVEL_MAX, reported_level};
 use super::tables::topics::Topic;
 use crate::limits::TOPIC_STORAGE_MAX;
 
@@ -61,8 +61,7 @@ impl State {
                     .or_else(|| self.objects.get(object).map(|entry| entry.level))
                     .unwrap_or_default();
                 last = Some((object, level));
-                let of_class = StorageClass::of_level(level).level();
-                let at = usize::from(of_class.unwrap_or(level.min(LEVEL_MAX)));
+                let at = reported_level(level);
                 levels.resize(levels.len().max(at + 1), ExtentTotals::default());
                 levels[at].extents += 1;
                 levels[at].bytes += extent.length();

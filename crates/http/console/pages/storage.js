@@ -7,7 +7,7 @@ import { list } from '../list.js'
 import { plot } from '../plot.js'
 import { topicLink } from './topics.js'
 
-const LEVELS = { 0: 'Level 0, as written', condemned: 'Awaiting deletion' }
+const LEVELS = { 0: 'Level 0, as written', 5: 'Class infrequent', 6: 'Class cold', condemned: 'Awaiting deletion' }
 const ITEMS = { put: 'PUT requests', get: 'GET requests', list: 'LIST requests', storage: 'Stored bytes', 'cross-zone': 'Traffic across zones' }
 
 export function storage () {

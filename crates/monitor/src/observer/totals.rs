@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::ObjectTotals;
+use ottla_model::StorageClass;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +91,13 @@ impl Observation {
         prices::of_rate("cross-zone", bytes_per_second * self.inline_crossings)
     }
 
+    fn storage_cost(&self) -> f64 {
+        let classes = (0..=u8::MAX).map(StorageClass::of_level);
+        let live = classes.zip(&self.objects.levels);
+        let costs = live.map(|(class, totals)| prices::of_storage_in(class, totals.bytes));
+        costs.sum::<f64>() + prices::of_storage(self.objects.condemned.bytes)
+    }
+
     pub(super) fn storage(&self) -> StorageFigures {
         let live = self
             .objects
@@ -110,7 +118,7 @@ impl Observation {
             self.request_rates.iter().map(|(op, rate)| (*op, prices::of_rate(op, *rate)));
         let of_clients = prices::of_rate("cross-zone", self.total("client_bytes.cross"));
         let rest = [
-            ("storage", levels.iter().map(|level| prices::of_storage(level.bytes)).sum()),
+            ("storage", self.storage_cost()),
             ("cross-zone", of_clients + self.inline_cost(self.total("route.inline"))),
         ];
         let has_local_store = self.activities.values().any(|activity| activity.has_local_store);
@@ -149,6 +157,21 @@ impl Observation {
             dollars_per_month,
             backlog_bytes,
             has_local_store,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_bytes_have_the_price_of_their_class() {
+        for (level, dollars) in [(0, 0.023), (4, 0.023), (5, 0.0125), (6, 0.004)] {
+            let mut seen = Observation::default();
+            seen.objects.levels = vec![ObjectTotals::default(); 7];
+            seen.objects.levels[level].bytes = 1 << 30;
+            assert!((seen.storage().dollars_per_month["storage"] - dollars).abs() < 1e-9);
         }
     }
 }

@@ -8,10 +8,18 @@ use imbl::{OrdMap, OrdSet};
 use ottla_control_api::ObjectTotals;
 use ottla_control_api::{LARGE_OBJECT_BYTES, MERGED_OBJECT_BYTES};
 use ottla_format::state::{ObjectEntry, ObjectStatus};
-use ottla_model::{ObjectId, ObjectName, ObjectOrigin, TimestampMs};
+use ottla_model::{ObjectId, ObjectName, ObjectOrigin, StorageClass, TimestampMs};
 
 /// Objects of this level are finished. Their records were written five times.
 pub const LEVEL_MAX: u8 = 4;
+
+/// The levels of merges, and one for each cheaper storage class.
+const REPORTED_LEVELS: usize = LEVEL_MAX as usize + StorageClass::ALL.len();
+
+/// The level under which totals count an object.
+pub(crate) fn reported_level(level: u8) -> usize {
+    StorageClass::of_level(level).level().unwrap_or(level.min(LEVEL_MAX)).into()
+}
 
 /// From this level on, a full object with full extents is finished.
 pub const FINISHED_LEVEL_MIN: u8 = 2;
@@ -64,7 +72,7 @@ pub(crate) struct ObjectIndex {
     /// The size of all objects.
     pub bytes: u64,
     /// The objects with extents, by level.
-    pub levels: [ObjectTotals; LEVEL_MAX as usize + 1],
+    pub levels: [ObjectTotals; REPORTED_LEVELS],
     /// The others.
     pub condemned: ObjectTotals,
 }
@@ -131,7 +139,7 @@ impl ObjectIndex {
     fn count(&mut self, object: &ObjectEntry, apply: impl Fn(u64, u64) -> u64) {
         let totals = match object.references {
             0 => &mut self.condemned,
-            _ => &mut self.levels[usize::from(object.level.min(LEVEL_MAX))],
+            _ => &mut self.levels[reported_level(object.level)],
         };
         totals.objects = apply(totals.objects, 1);
         totals.bytes = apply(totals.bytes, object.size);

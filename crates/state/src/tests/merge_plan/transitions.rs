@@ -55,6 +55,7 @@ fn records_move_once_at_their_age_and_without_those_of_other_topics() {
     leader.commit(&moved);
     let storage = leader.fixture.state.topic_storage(Some(TopicId(1)), 100);
     assert_eq!(storage[0].levels[5].bytes, 200_000);
+    assert_eq!(leader.fixture.state.survey_objects().levels[5].live_bytes, 200_000);
     for _ in 0..30 {
         leader.fixture.time += DAY_MS;
         leader.fixture.apply(CommandBody::Tick);
