@@ -47,7 +47,11 @@ async fn the_example_of_the_page_runs_as_typed_and_no_client_forges_an_event() -
     assert_eq!(event, shown);
 
     assert_protected(&bootstrap, EVENTS).await?;
-    run_script(&bootstrap, "ottla topic alter __ottla_events --set retention.ms=90d").await?;
+    run_script(
+        &bootstrap,
+        "ottla topic alter __ottla_events --set retention.ms=90d --set segment.ms=1d",
+    )
+    .await?;
     run_script(&bootstrap, "ottla cluster events off; ottla topic create unseen").await?;
     let events = events_until(&bootstrap, "events.stopped cluster").await?;
     let expected = [

@@ -121,7 +121,7 @@ impl TopicChange {
 
 /// Whether clients cannot change this config of `__ottla_events` or `__ottla_metrics`. Others could drop or refuse records.
 pub(crate) fn is_fixed_by_cluster(topic: &TopicInfo, config: &str) -> bool {
-    let free = ["retention.", "ottla.retention.", TAG_PREFIX];
+    let free = ["retention.", "ottla.retention.", "segment.ms", TAG_PREFIX];
     ClusterTopic::has_id(topic.id) && !free.iter().any(|start| config.starts_with(start))
 }
 
