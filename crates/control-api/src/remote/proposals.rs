@@ -55,7 +55,7 @@ pub(super) async fn propose_to(
     }
     while let Some(proposal) = queue.recv().await {
         let error = match &reason {
-            CallError::Internal(_) => reason.clone(),
+            CallError::Internal(_) | CallError::Unavailable(_) => reason.clone(),
             _ => CallError::Unavailable(reason.to_string()),
         };
         let _ = proposal.result.send(Err(error));
