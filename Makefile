@@ -177,7 +177,7 @@ torture: build tools ## Kills, freezes and restarts a server on a failing store,
 	target/debug/torture --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster) $(if $(SECURED),--secured)
 
 endurance: build tools ## Tortures one secured cluster with a load on every feature; its resources must stay flat (FOR=2h SEED=n)
-	$(BUILD) --bin torture --bin client-rdkafka
+	$(BUILD) --bin torture --bin client-rdkafka --example word_counts
 	target/debug/torture --endurance --for $(or $(FOR),2h) $(if $(SEED),--seed $(SEED))
 
 fix: librdkafka ## Formats and applies the fixes that the lints offer

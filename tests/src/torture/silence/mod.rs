@@ -52,11 +52,17 @@ pub(super) struct WatchedClient {
     name: String,
     kind: ClientKind,
     progress: Progress,
+    /// The time after a success in which no other can follow. A silence begins after it.
+    rest: Duration,
 }
 
 impl WatchedClient {
     pub(super) fn new(name: impl Into<String>, kind: ClientKind, progress: &Progress) -> Self {
-        Self { name: name.into(), kind, progress: progress.clone() }
+        Self { name: name.into(), kind, progress: progress.clone(), rest: Duration::ZERO }
+    }
+
+    pub(super) fn with_rest(self, rest: Duration) -> Self {
+        Self { rest, ..self }
     }
 }
 

@@ -38,9 +38,10 @@ struct SeenClient {
 
 impl SeenClient {
     fn silence(&self, end: Instant, is_over: bool) -> Silence {
-        let WatchedClient { name, kind, progress } = &self.watched;
+        let WatchedClient { name, kind, progress, rest } = &self.watched;
+        let begin = end.min(self.since + *rest);
         let last_error = progress.take_error();
-        Silence { client: name.clone(), kind: *kind, begin: self.since, end, is_over, last_error }
+        Silence { client: name.clone(), kind: *kind, begin, end, is_over, last_error }
     }
 }
 
@@ -61,7 +62,7 @@ impl SeenClients {
             }
             // This also forgets an error that no silence has followed.
             let silence = client.silence(now, true);
-            if now - client.since > SILENCE_MIN {
+            if now - silence.begin > SILENCE_MIN {
                 self.silences.push(silence);
             }
             client.count = count;

@@ -63,6 +63,11 @@ impl fmt::Display for Anomaly {
 trait Exercise: Send {
     /// Does and checks a little work. It may be cancelled at any await, and its requests may arrive later.
     async fn step(&mut self, broker: &BrokerEndpoints) -> Result<()>;
+
+    /// The time that the feature's own windows and intervals take before a step can succeed.
+    fn lead_time(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// A load that is not started yet.
@@ -116,7 +121,8 @@ impl FeatureLoad {
 
 /// All running loads. They end when this is dropped. It is displayed as the table of their successes.
 pub(super) struct FeatureLoads {
-    loads: Vec<(&'static str, ClientKind, Progress)>,
+    loads: Vec<(&'static str, Progress)>,
+    watched: Vec<WatchedClient>,
     anomalies: Arc<Mutex<Vec<String>>>,
     _tasks: JoinSet<()>,
     /// The source of the link. It has no faults.
@@ -146,17 +152,19 @@ impl FeatureLoads {
         let anomalies = Arc::default();
         let mut tasks = JoinSet::new();
         let mut loads = Vec::new();
+        let mut watched = Vec::new();
         for (place, load) in prepared.into_iter().enumerate() {
             let progress = Progress::default();
-            loads.push((load.name, load.kind, progress.clone()));
+            loads.push((load.name, progress.clone()));
+            let rest = load.pace + load.exercise.lead_time();
+            watched.push(WatchedClient::new(load.name, load.kind, &progress).with_rest(rest));
             tasks.spawn(load.run(Arc::clone(&brokers), place, progress, Arc::clone(&anomalies)));
         }
-        Ok(Self { loads, anomalies, _tasks: tasks, _source: source })
+        Ok(Self { loads, watched, anomalies, _tasks: tasks, _source: source })
     }
 
     pub(super) fn watched(&self) -> Vec<WatchedClient> {
-        let loads = self.loads.iter();
-        loads.map(|(name, kind, progress)| WatchedClient::new(*name, *kind, progress)).collect()
+        self.watched.clone()
     }
 
     /// The anomalies since the last call.
@@ -169,6 +177,6 @@ impl fmt::Display for FeatureLoads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{:<20} checked steps", "load")?;
         let mut loads = self.loads.iter();
-        loads.try_for_each(|(name, _, progress)| writeln!(f, "{name:<20} {:>13}", progress.count()))
+        loads.try_for_each(|(name, progress)| writeln!(f, "{name:<20} {:>13}", progress.count()))
     }
 }

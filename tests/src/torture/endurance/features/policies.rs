@@ -25,6 +25,7 @@ const INFREQUENT_LEVEL: &str = "5";
 /// The death of a compactor delays a move by five minutes, so another topic replaces it after this time.
 const MOVE_AWAITED_FOR: Duration = Duration::from_secs(40);
 const GROWING_PREFIX: &str = "passing-growth-";
+const GROWTH_WINDOW_MS: &str = "8000";
 const THROTTLED: &str = "throttled";
 /// The zone makes the client id of the throttled producer its own.
 const THROTTLED_ZONE: &str = "b";
@@ -108,6 +109,10 @@ struct GrowingTopics {
 
 #[async_trait]
 impl Exercise for GrowingTopics {
+    fn lead_time(&self) -> Duration {
+        Duration::from_millis(GROWTH_WINDOW_MS.parse().expect("a number"))
+    }
+
     async fn step(&mut self, broker: &BrokerEndpoints) -> Result<()> {
         if !self.is_created {
             delete_topics(&broker.kafka, GROWING_PREFIX).await?;
@@ -115,7 +120,7 @@ impl Exercise for GrowingTopics {
             let configs = [
                 ("ottla.partitions.max", "2"),
                 ("ottla.partitions.target.records.per.second", "1"),
-                ("ottla.partitions.window.ms", "8000"),
+                ("ottla.partitions.window.ms", GROWTH_WINDOW_MS),
                 ("ottla.partitions.cooldown.ms", "1000"),
             ];
             let name = format!("{GROWING_PREFIX}{}", self.number);
