@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use ottla_control_api::{MergeMode, PlanMerge};
+use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, JobId, ObjectId};
-use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
+use ottla_storage::merge::{MergeError, MergeLease, MergeResult, move_all};
 
 use super::MergeRun;
 use crate::access::{ClusterAccess, bytes_of_plan};
@@ -88,4 +89,18 @@ impl<'a> LocalMerges<'a> {
             bytes: self.total.bytes,
         }
     }
+}
+
+/// Moves the inline records into objects. The change of the lease also fences a move in flight, whose object may have deleted records.
+pub(super) async fn move_inline(
+    access: &ClusterAccess,
+    author: BrokerAuthor,
+) -> Result<(), OperationError> {
+    progress::begin("moving inline records");
+    let control = &*access.control;
+    let acquire =
+        async || Ok(MergeLease::acquire_of(JobId::MOVE, control, author, &access.random).await?);
+    let mut lease = take_lease(access, JobId::MOVE, acquire).await?;
+    move_all(&access.merger(), control, &mut lease).await?;
+    Ok(control.release_lease(ReleaseLease { job: lease.job, lease: lease.epoch }).await?)
 }

@@ -15,7 +15,7 @@ use ottla_storage::sweep::{
 use serde::Serialize;
 
 use super::full_bucket::make_room;
-use super::local_merges::LocalMerges;
+use super::local_merges::{LocalMerges, move_inline};
 use crate::access::{ClusterAccess, ControlAccess};
 use crate::error::OperationError;
 use crate::lease::{as_compactor, end_assistants, end_lease, take_lease};
@@ -70,17 +70,21 @@ pub struct SweepRun {
     pub is_held_back: bool,
 }
 
-/// Merges the objects that exist now until nothing is worth it, whatever their age. Returns what was done, and the
+/// Merges the records that exist now until nothing is worth it, whatever their age. Returns what was done, and the
 /// errors about objects and batches that were left out.
 ///
 /// # Errors
 /// When the control plane or the store does not answer. Merged objects stay.
 pub async fn merge_all(access: &ClusterAccess) -> Result<(MergeRun, Vec<String>), OperationError> {
-    // The small objects are most of the work. Merges of higher levels add to it when they are planned.
-    let small = access.objects().await?.into_iter().filter(|object| object.level == 0);
-    let bytes = small.map(|object| object.live_bytes).sum();
-    progress::begin_counted("merging objects", StepUnit::Bytes, bytes);
     as_compactor(access, JobId::MERGE, async |author| {
+        // A leader from before the inline route lacks the query. Any other error ends the next step.
+        if access.control.inline_extents(None, 0).await.is_ok_and(|page| page.has_more) {
+            move_inline(access, author).await?;
+        }
+        // The small objects are most of the work. Merges of higher levels add to it when they are planned.
+        let small = access.objects().await?.into_iter().filter(|object| object.level == 0);
+        let bytes = small.map(|object| object.live_bytes).sum();
+        progress::begin_counted("merging objects", StepUnit::Bytes, bytes);
         let mut merges = LocalMerges::begin(access, author).await?;
         merges.run(MergeMode::Now).await?;
         Ok((merges.result(), merges.into_failures()))

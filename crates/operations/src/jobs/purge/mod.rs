@@ -26,20 +26,18 @@ mod waits;
 use std::time::Duration;
 
 use ottla_control_api::{DocumentRead, MergeMode, TableRecord, TypedCalls as _, queries};
-use ottla_format::command::ReleaseLease;
 use ottla_format::feature_level::{DOCUMENTS_FROM, REWRITES_FROM};
 use ottla_model::{AppliedIndex, BrokerAuthor, JobId, TopicId, TopicName};
-use ottla_storage::merge::{MergeLease, move_all};
 use ottla_storage::sweep::SweepOptions;
 
 use self::bucket::PendingUploads;
 use self::topics::TopicSurvey;
 use self::waits::{tick, until_deleted, within_a_moment};
 use super::MergeRun;
-use super::local_merges::LocalMerges;
+use super::local_merges::{LocalMerges, move_inline};
 use crate::access::ClusterAccess;
 use crate::error::OperationError;
-use crate::lease::{as_compactor, take_lease};
+use crate::lease::as_compactor;
 use crate::progress;
 
 /// The scope of a purge, and the settings of its cluster.
@@ -101,7 +99,6 @@ async fn rewrite(
 ) -> Result<PurgeReport, OperationError> {
     tick(access, AppliedIndex(0)).await?;
     let wanted = TopicSurvey::take(access, &options.topics).await?;
-    progress::begin("moving inline records");
     move_inline(access, author).await?;
     let mut merges = LocalMerges::begin(access, author).await?;
 
@@ -166,14 +163,4 @@ async fn check_purgeable(access: &ClusterAccess) -> Result<(), OperationError> {
         return Ok(());
     };
     Err(OperationError::Refused(obstacle))
-}
-
-/// The change of the lease also fences a move in flight, whose object may have deleted records.
-async fn move_inline(access: &ClusterAccess, author: BrokerAuthor) -> Result<(), OperationError> {
-    let control = &*access.control;
-    let acquire =
-        async || Ok(MergeLease::acquire_of(JobId::MOVE, control, author, &access.random).await?);
-    let mut lease = take_lease(access, JobId::MOVE, acquire).await?;
-    move_all(&access.merger(), control, &mut lease).await?;
-    Ok(control.release_lease(ReleaseLease { job: lease.job, lease: lease.epoch }).await?)
 }
