@@ -225,9 +225,10 @@ impl FaultyCluster {
         self.heal(&mut ClusterCounts::default()).await
     }
 
-    /// Adds the snapshots of the present controllers.
+    /// Adds the snapshots of the present controllers. One that never restarts would repeat those of earlier rounds.
     pub(super) async fn count_snapshots(&self, counts: &mut ClusterCounts) -> Result<()> {
-        for node in &self.cluster.controllers {
+        let controllers = self.cluster.controllers.iter().enumerate();
+        for (_, node) in controllers.filter(|(place, _)| !self.kind.spares(*place)) {
             let count =
                 async |name| anyhow::Ok(node.metric(name).await?.unwrap_or_default() as u64);
             counts.snapshots += count("ottla_raft_snapshots_total").await?;

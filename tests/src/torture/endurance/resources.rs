@@ -49,8 +49,10 @@ impl Resource {
         let (amount, percent) = match self {
             Self::Memory => (16 * MIB, 10),
             Self::Heap => (4 * MIB, 10),
-            Self::Descriptors => (16, 0),
-            Self::Threads => (4, 0),
+            // A leader has about 20 connections more than a follower.
+            Self::Descriptors => (32, 0),
+            // The pool for blocking work keeps the threads of its largest burst while they get any work.
+            Self::Threads => (8, 0),
             // Rounds differ in the size of their records.
             Self::Disk => (16 * MIB, 25),
             Self::Files => (16, 25),
@@ -117,7 +119,11 @@ impl SampleSink {
             let Ok(Ok((200, metrics))) = metrics else { continue };
             let Some(of_process) = measure_process(process, &metrics) else { continue };
             self.run.lock().processes.entry(name.clone()).or_default().insert(process);
-            self.add(&name, of_process.into_iter().chain(measure_folder(&node.data)));
+            self.add(&name, measure_folder(&node.data));
+            // The size of any other process shows only its age.
+            if ClusterKind::Enduring.spares(node.place) {
+                self.add(&name, of_process);
+            }
         }
     }
 
@@ -298,7 +304,7 @@ mod tests {
         for minute in 0..120 {
             let at = Duration::from_secs(minute * 60);
             for (resource, value) in
-                [(Resource::Descriptors, 40 + minute / 2), (Resource::Threads, 9)]
+                [(Resource::Descriptors, 40 + minute), (Resource::Threads, 9)]
             {
                 run.series.entry((name.clone(), resource)).or_default().push(Sample { at, value });
             }
@@ -308,7 +314,7 @@ mod tests {
         let sampler = ResourceSampler { run, spared: vec![name], tasks: JoinSet::new() };
         let expected = [
             "not-spared: broker-12 had 2 processes",
-            "growth: broker-12, Descriptors: Levels([58, 73, 88])",
+            "growth: broker-12, Descriptors: Levels([77, 107, 137])",
         ];
         assert_eq!(sampler.anomalies(), expected);
         assert_eq!(sampler.to_string().matches("GROWS").count(), 1, "{sampler}");

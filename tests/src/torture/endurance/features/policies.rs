@@ -24,6 +24,8 @@ const AGED_TIMESTAMP: i64 = 1_700_000_000_000;
 const INFREQUENT_LEVEL: &str = "5";
 /// The death of a compactor delays a move by five minutes, so another topic replaces it after this time.
 const MOVE_AWAITED_FOR: Duration = Duration::from_secs(40);
+/// The leader counts the bytes of each class so often.
+const MONITORING_INTERVAL: Duration = Duration::from_secs(10);
 const GROWING_PREFIX: &str = "passing-growth-";
 const GROWTH_WINDOW_MS: &str = "8000";
 const THROTTLED: &str = "throttled";
@@ -75,6 +77,10 @@ impl AgingTopics {
 
 #[async_trait]
 impl Exercise for AgingTopics {
+    fn lead_time(&self) -> Duration {
+        MONITORING_INTERVAL
+    }
+
     async fn step(&mut self, broker: &BrokerEndpoints) -> Result<()> {
         if self.written_at.is_none_or(|at| at.elapsed() > MOVE_AWAITED_FOR) {
             self.written_at = None;
