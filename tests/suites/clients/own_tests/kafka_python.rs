@@ -76,7 +76,7 @@ async fn pass(bootstrap: &str, left_out: &[&str]) -> Result<()> {
     command.env("PYTHONPATH", format!("{}:{}", tests.display(), tests.join("pytest").display()));
     command.env("PYTHONDONTWRITEBYTECODE", "1");
     // The newest version that the library tells from the APIs that Ottla has.
-    command.env("KAFKA_VERSION", "4.2.0").env("KAFKA_ROOT", &tests);
+    command.env("KAFKA_VERSION", "4.3.0").env("KAFKA_ROOT", &tests);
     command.env("KAFKA_URI", format!("kafka://{bootstrap}"));
     let output = run(command, WITHIN).await?;
     let summary = output.lines().rfind(|line| line.contains(" passed")).context("no summary")?;
