@@ -133,7 +133,8 @@ async fn count_unplaced(
 ) -> Result<u64, StoreError> {
     let state = &archived.state;
     let is_late = |name: &ObjectName, entry: &ListedObject| {
-        matches!(name.origin, ObjectOrigin::Merged { .. })
+        // A link is the only stored job with such objects. It has acknowledged nothing, and copies its records again.
+        matches!(name.origin, ObjectOrigin::Merged { job, .. } if !job.is_stored())
             && entry.modified_ms >= archived.written.0
     };
     let late = listed.iter().filter(|(name, entry)| is_late(name, entry));

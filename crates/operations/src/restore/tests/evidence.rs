@@ -87,6 +87,15 @@ async fn a_leaders_claim_above_the_archive_is_a_gap_and_a_fence_is_none() {
 }
 
 #[tokio::test]
+async fn the_last_copies_of_a_link_are_not_missing() {
+    let cluster = LostCluster::with_brokers(&[1]).await;
+    let link = JobId::stored_at(ottla_model::AppliedIndex(1));
+    let copy = ObjectName::merged(link, LeaseNonce(9), JobOutput(0), Attempt(0));
+    cluster.put(copy, &[(TOPIC, batch(0)), (NEW_TOPIC, batch(0))], 60_000).await;
+    assert!(!cluster.gaps().await.loses_records());
+}
+
+#[tokio::test]
 async fn late_records_that_only_a_merged_object_holds_are_missing() {
     let cluster = LostCluster::with_brokers(&[1]).await;
     let batches = [(TOPIC, batch(0)), (TOPIC, batch(1)), (NEW_TOPIC, batch(0))];
