@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
-use ottla_control_api::topic_configs::{self, ConfigEffect, REPLICAS, TopicConfig};
+use ottla_control_api::topic_configs::{
+    self, ConfigEffect, REPLICAS, TABLE_MODE, TableMode, TopicConfig,
+};
 use ottla_model::printable;
 use ottla_service::MirrorService;
 
@@ -84,6 +86,9 @@ pub fn followed(
         if set.get(MirrorConfigs::SCHEMAS) != Some(&context) {
             changes.insert(MirrorConfigs::SCHEMAS.to_owned(), context);
         }
+    } else if TableMode::of(&changes) == Some(TableMode::Schema) {
+        // The ids in the records would name other schemas here.
+        changes.remove(TABLE_MODE);
     }
     changes
 }

@@ -26,8 +26,8 @@ mod validation;
 mod version;
 
 pub use call::{
-    LookUpOptions, RegisterOptions, Registry, RegistryCall, SchemaDeletion, SchemaListing,
-    SettingSource, schema_of_record,
+    IdContext, LookUpOptions, RegisterOptions, Registry, RegistryCall, SchemaDeletion,
+    SchemaListing, SettingSource, TopicSchemas, schema_of_record,
 };
 pub use content::{SchemaContent, SchemaMetadata, SchemaReference};
 pub use error::{RegistryError, RegistryErrorKind, RegistryResult};

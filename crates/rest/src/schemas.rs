@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_http_server::{HttpError, HttpResult};
-use ottla_model::NamespaceName;
 use ottla_registry::{
     LookUpOptions, NewSchema, RegisterOptions, RegistryCall, RegistryError, RegistryErrorKind,
     RegistryResult, SubjectName, SubjectVersion, VersionSelector, Visibility,
 };
 use ottla_schemas::framing::{self, RecordPart};
 use ottla_schemas::{Schema, SchemaFormat, SchemaKey, WorkBudget};
-use ottla_service::{Caller, TopicKey};
+use ottla_service::Caller;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -261,17 +260,11 @@ impl ReaderSchemas {
         caller: &Caller,
         named: SchemaOfPart<'_>,
     ) -> HttpResult<()> {
-        // Behind an alias, the ids and the subjects are those of its topic.
-        let topic = backend.service.groups(caller).described_topic(TopicKey::Name(named.topic));
-        let (owner, own_name) = match &topic {
-            Some(topic) => NamespaceName::split(topic.stored_name().as_str()),
-            None => (caller.namespace(), named.topic),
-        };
-        let registry = backend.registry.for_records(caller, owner);
-        let subject = SubjectName::parse(&named.part.subject(own_name)).ok();
+        let schemas = backend.registry.for_records(caller, named.topic);
+        let subject = schemas.subject(named.part);
         let found = async {
-            let found = registry.by_key(named.key, subject.as_ref()).await?;
-            registry.parsed(&found).await
+            let found = schemas.call.by_key(named.key, subject.as_ref()).await?;
+            schemas.call.parsed(&found).await
         };
         let schema = match Box::pin(found).await {
             Err(error) if error.is_retriable() => return Err(unavailable(error.message)),

@@ -3,12 +3,13 @@
 //! They arrive some seconds after their records, so a record with an unknown schema waits. One wait covers all records that
 //! the topic had at its start: invalid ids delay a table by that time, however many they are.
 //!
-//! A link with a prefix copies them into a context of its own. Records from after a switch have ids of the default context, so
-//! no commit has records from both sides of one.
+//! A link with a prefix copies them into a context of its own. Records from after a switch may have ids of the default context,
+//! so no commit has records from both sides of one.
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::Offset;
+use ottla_registry::IdContext;
 use tokio::time::Instant;
 
 use crate::limits::MIRRORED_SCHEMA_WAIT;
@@ -17,7 +18,7 @@ use crate::limits::MIRRORED_SCHEMA_WAIT;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct SchemaContext<'a> {
     /// Empty for the default context.
-    pub name: &'a str,
+    name: &'a str,
     /// The offsets at which another context begins; 0 in further partitions.
     switched_at: Option<Vec<Offset>>,
     /// Whether a link still adds schemas.
@@ -36,6 +37,14 @@ impl<'a> SchemaContext<'a> {
                 Self { name, switched_at: Some(ends), is_copied: false }
             }
             _ => Self::default(),
+        }
+    }
+
+    /// The rule for the ids in those records.
+    pub fn of_ids(&self, topic: &'a TopicInfo) -> IdContext<'a> {
+        match topic.configs.get(MirrorConfigs::SCHEMAS).filter(|_| self.name.is_empty()) {
+            Some(of_link) => IdContext::FormerMirror { topic: topic.name.as_str(), of_link },
+            None => IdContext::Fixed(self.name),
         }
     }
 

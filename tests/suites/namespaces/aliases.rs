@@ -174,6 +174,13 @@ async fn rest_reads_a_shared_topic_with_the_schemas_of_its_owner() -> Result<()>
 
     let by_offset = blue.path("/topics/shared/partitions/0/records?offset=0&format=avro");
     until_read(rest, "GET", &by_offset, &Value::Null).await?;
+    let admin = ApiClient::new(([127, 0, 0, 1], node.node.admin_port()).into());
+    let inside = admin.header("ottla-namespace", blue.name);
+    let page = inside.get("/v1/records?topic=shared&decode=true").await?.json(200)?.to_string();
+    ensure!(page.contains(r#"\"red\""#) && !page.contains("orders"), "{page}");
+    let registry = node.node.registry();
+    registry.get(&blue.path("/schemas/ids/1?subject=orders-value")).await?.json(200)?;
+    registry.get(&blue.path("/schemas/ids/1?subject=shared-value")).await?.error(40_403)?;
     let settings = json!({"name": "a", "format": "avro", "auto.offset.reset": "earliest"});
     let created = rest.post(&blue.path("/consumers/billing"), &settings).await?.json(200)?;
     let instance = blue.path("/consumers/billing/instances/a");

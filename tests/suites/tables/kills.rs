@@ -107,6 +107,19 @@ async fn the_table_of_a_mirror_waits_for_the_schemas_that_its_link_copies() -> R
         traffic::write(&source.bootstrap(), "orders", 0, &[value.to_owned()])?;
     }
     until_table(&mirror, "east.orders", |report| report["rows"] == 2).await?;
+
+    // A link that copies no schemas leaves the table to the operator.
+    let flags = format!("--source {} --prefix bare.", source.bootstrap());
+    mirror.ask(&format!("link create bare {flags}")).await?;
+    mirror.ask("link status bare --wait").await?;
+    assert!(!mirror.ask("topic describe bare.orders").await?.contains("ottla.iceberg.mode"));
+    assert!(mirror.ask("topic describe east.orders").await?.contains("ottla.iceberg.mode"));
+
+    // Producers still get the copied ids after the switch.
+    mirror.ask("link promote east --yes").await?;
+    mirror.ask("topic alter east.orders --set ottla.schema.validation=full").await?;
+    traffic::write(&mirror.bootstrap(), "east.orders", 0, &values.map(str::to_owned))?;
+    until_table(&mirror, "east.orders", |report| report["rows"] == 4).await?;
     drop((source, mirror));
     scratch.done();
     Ok(())

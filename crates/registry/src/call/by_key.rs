@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_model::AclOperation;
 use ottla_schemas::SchemaKey;
+use ottla_service::TopicKey;
 use uuid::Uuid;
 
 use super::RegistryCall;
@@ -62,6 +63,24 @@ impl RegistryCall<'_> {
             return Err(RegistryErrorKind::Denied.saying(text));
         }
         Ok(found)
+    }
+
+    /// Refuses the schema of an id that a deserializer has read from a shared topic. That id is of another namespace,
+    /// unless the schema was imported under the deserializer's subject.
+    pub(crate) fn check_namespace(
+        &self,
+        found: &FoundSchema,
+        subject: &SubjectName,
+    ) -> RegistryResult<()> {
+        let Some((name, "key" | "value")) = subject.name().rsplit_once('-') else { return Ok(()) };
+        let topic = self.service().groups(self.caller).described_topic(TopicKey::Name(name));
+        if found.is_under(subject) || !topic.is_some_and(|topic| topic.is_shared()) {
+            return Ok(());
+        }
+        Err(RegistryErrorKind::UnknownSchema.saying(format!(
+            "Schema {} not found: the ids in the topic {name} are those of another namespace; read it through the REST API or the console",
+            found.id
+        )))
     }
 
     /// The version that a response names for a schema: one of `subject` if there is any, and a live one if there is any.

@@ -22,14 +22,15 @@ use std::time::Duration;
 
 use ottla_env::delay;
 use ottla_model::{AppliedIndex, NamespaceName};
-use ottla_service::{Caller, RegistryScope, Service};
+use ottla_schemas::framing::RecordPart;
+use ottla_service::{Caller, RegistryScope, Service, TopicKey};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use self::delete::SchemaDeletion;
 pub use self::look_up::LookUpOptions;
-pub use self::parse::schema_of_record;
+pub use self::parse::{IdContext, schema_of_record};
 pub use self::read::SchemaListing;
 pub use self::register::RegisterOptions;
 pub use self::settings::SettingSource;
@@ -39,6 +40,7 @@ use crate::limits::{CHANGE_TIME_MAX, LIST_TURNS};
 use crate::store::RegistryTransaction;
 use crate::store::keys::RegistryKeys;
 use crate::store::share::SchemaShare;
+use crate::subject::SubjectName;
 
 /// The schema registry of one broker. It has no task, and costs nothing until it is called. Cheap to clone.
 #[derive(Clone)]
@@ -91,12 +93,35 @@ impl Registry {
         RegistryCall { parts: &self.0, caller, keys, is_granted: false }
     }
 
-    /// The look-ups for the records that a caller has read from a topic of `owner`. Their ids are those of that
-    /// namespace. No ACL of the caller can name the subjects of another one, so its right on the records covers them.
-    pub fn for_records<'a>(&'a self, caller: &'a Caller, owner: NamespaceName) -> RegistryCall<'a> {
-        let is_granted = owner != caller.namespace();
+    /// The look-ups for the records that a caller has read under a topic's name. Behind an alias, the ids and the subjects
+    /// are those of its topic.
+    pub fn for_records<'a>(&'a self, caller: &'a Caller, topic: &str) -> TopicSchemas<'a> {
+        let described = self.service().groups(caller).described_topic(TopicKey::Name(topic));
+        let (owner, own_name) = match &described {
+            Some(topic) => NamespaceName::split(topic.stored_name().as_str()),
+            None => (caller.namespace(), topic),
+        };
+        let is_shared = owner != caller.namespace();
         let keys = RegistryKeys { scope: RegistryScope::of(owner) };
-        RegistryCall { parts: &self.0, caller, keys, is_granted }
+        // No ACL of the caller can name the subjects of another namespace, so its right on the records covers them.
+        let call = RegistryCall { parts: &self.0, caller, keys, is_granted: is_shared };
+        TopicSchemas { call, own_name: own_name.to_owned(), is_shared }
+    }
+}
+
+/// The schemas of the records of one topic.
+pub struct TopicSchemas<'a> {
+    /// The operations in the topic's namespace.
+    pub call: RegistryCall<'a>,
+    own_name: String,
+    /// Whether that is not the caller's, who must not see its names.
+    pub is_shared: bool,
+}
+
+impl TopicSchemas<'_> {
+    /// The subject of its keys or values.
+    pub fn subject(&self, part: RecordPart) -> Option<SubjectName> {
+        SubjectName::parse(&part.subject(&self.own_name)).ok()
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_env::spawn_blocking;
 use ottla_model::{AclOperation, NamespaceName};
+use ottla_schemas::framing::RecordPart;
 use ottla_schemas::{ReferencedSchema, Schema, SchemaError, SchemaFormat, SchemaKey, WorkBudget};
 use ottla_service::{DocumentTransaction, RegistryScope};
 use uuid::Uuid;
@@ -111,22 +112,53 @@ impl RegistryCall<'_> {
     }
 }
 
-/// The schema that a record of a namespace names, for a job without a broker. An id is one of this context.
+/// The context of the ids in some values.
+#[derive(Clone, Copy, Debug)]
+pub enum IdContext<'a> {
+    /// This one; empty for the default context.
+    Fixed(&'a str),
+    /// The default context, unless only the link's has the id under the topic's subject. Deserializers decide alike.
+    FormerMirror {
+        /// The name of the topic.
+        topic: &'a str,
+        /// The context into which its link has copied schemas.
+        of_link: &'a str,
+    },
+}
+
+impl IdContext<'_> {
+    async fn place(
+        self,
+        transaction: &mut RegistryTransaction<'_>,
+        id: i32,
+    ) -> RegistryResult<SchemaPlace> {
+        let place = |name| SubjectName::of_context(name).map(|context| SchemaPlace { context, id });
+        match self {
+            Self::Fixed(name) => place(name),
+            Self::FormerMirror { topic, of_link } => {
+                let subject = RecordPart::Value.subject(topic);
+                let uses = transaction.uses(&[place("")?, place(of_link)?]).await?;
+                let first = uses.iter().flatten().find(|used| used.subject.name() == subject);
+                first.map_or_else(|| place(""), |used| Ok(used.schema()))
+            }
+        }
+    }
+}
+
+/// The schema that a value in a namespace names, for a job without a broker.
 ///
 /// # Errors
 /// `UnknownSchema` or `InvalidSchema` if no retry helps.
 pub async fn schema_of_record(
     documents: DocumentTransaction<'_>,
     namespace: NamespaceName,
-    context: &str,
+    context: IdContext<'_>,
     key: SchemaKey,
 ) -> RegistryResult<Schema> {
     let keys = RegistryKeys { scope: RegistryScope::of(namespace) };
     let transaction = &mut RegistryTransaction { documents, keys: &keys, share: None };
     let (place, name) = match key {
-        SchemaKey::Id(id) => {
-            (Some(SchemaPlace { context: SubjectName::of_context(context)?, id }), id.to_string())
-        }
+        SchemaKey::Id(id) => (Some(context.place(transaction, id).await?), id.to_string()),
         SchemaKey::Guid(guid) => {
             let guid = Uuid::from_bytes(guid);
             (transaction.with_guid(guid).await?.into_iter().next(), guid.to_string())

@@ -134,7 +134,11 @@ async fn find(
         Some(_) => SchemaKey::Guid(guid(request)?.into_bytes()),
         None => SchemaKey::Id(request.parsed_parameter("id")?),
     };
-    Ok(call.by_key(key, Some(hint)).await?)
+    let found = call.by_key(key, Some(hint)).await?;
+    if matches!(key, SchemaKey::Id(_)) {
+        call.check_namespace(&found, hint)?;
+    }
+    Ok(found)
 }
 
 async fn schema(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::SchemaValidation;
 use ottla_model::NamespaceName;
 use ottla_schemas::framing::RecordPart;
@@ -95,12 +96,30 @@ impl PermitLookUp<'_> {
             (RecordPart::Key, Some(subject)) => subject,
             _ => &self.subjects.value,
         };
-        let name = match claim.key {
+        let own = self.permit_under(claim.key, subject).await?;
+        let is_refused = !own.covers_all_records && own.record_names.is_empty();
+        // The registry gives the producers of a former mirror the ids of its link's context.
+        if is_refused && let Some(context) = self.topic.configs.get(MirrorConfigs::SCHEMAS) {
+            let copied = SubjectName::of_context(context)?.parse_relative(subject.name())?;
+            let permit = self.permit_under(claim.key, &copied).await?;
+            if permit.covers_all_records {
+                return Ok(permit);
+            }
+        }
+        Ok(own)
+    }
+
+    async fn permit_under(
+        &self,
+        key: SchemaKey,
+        subject: &SubjectName,
+    ) -> RegistryResult<SchemaPermit> {
+        let name = match key {
             SchemaKey::Id(id) => id.to_string(),
             SchemaKey::Guid(guid) => Uuid::from_bytes(guid).to_string(),
         };
         let refusal = format!("schema {name} is not registered under the subject '{subject}'");
-        match self.decide(claim.key, subject, SchemaPermit::refused(refusal.clone())).await {
+        match self.decide(key, subject, SchemaPermit::refused(refusal.clone())).await {
             Err(error) if error.is_not_found() => Ok(SchemaPermit::refused(refusal)),
             Err(error) if error.kind == RegistryErrorKind::InvalidSchema => {
                 Ok(SchemaPermit::refused(format!("schema {name} cannot be used: {error}")))

@@ -212,7 +212,7 @@ impl TableAppend<'_> {
                 Ok(()) => return Ok((converter, pending.next)),
                 Err(RowsPause::Full) => converter = self.upload(converter, tables, files).await?,
                 Err(RowsPause::NeedsSchema(key)) => {
-                    let schema = self.schema(search.context.name, key).await?;
+                    let schema = self.schema(&search.context, key).await?;
                     if schema.is_err()
                         && search.context.is_copied
                         && search.wait.delays(partition, pending.next, search.ends)
@@ -227,9 +227,14 @@ impl TableAppend<'_> {
     }
 
     /// The inner error rejects the records of a schema. The outer one pauses the table.
-    async fn schema(&self, context: &str, key: SchemaKey) -> IcebergResult<Result<Schema, String>> {
+    async fn schema(
+        &self,
+        context: &SchemaContext<'_>,
+        key: SchemaKey,
+    ) -> IcebergResult<Result<Schema, String>> {
         use RegistryErrorKind::{InvalidSchema, UnknownSchema};
         let documents = self.turn.node.documents();
+        let context = context.of_ids(self.topic);
         match Box::pin(schema_of_record(documents, self.record.namespace(), context, key)).await {
             Ok(schema) => Ok(Ok(schema)),
             Err(error) if matches!(error.kind, UnknownSchema | InvalidSchema) => {

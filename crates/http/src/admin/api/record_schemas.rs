@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_registry::{RegistryCall, RegistryResult, SubjectName};
+use ottla_registry::{RegistryResult, TopicSchemas};
 use ottla_schemas::framing::{self, RecordPart};
 use ottla_schemas::{Schema, SchemaKey};
 use ottla_wire::fetched::FetchedRecord;
@@ -108,9 +108,9 @@ impl PageSchemas {
     }
 
     /// Reads the noted schemas. A failure becomes the error of the records that need the schema.
-    pub async fn read_wanted(&mut self, registry: &RegistryCall<'_>, topic: &str) {
+    pub async fn read_wanted(&mut self, topic: &TopicSchemas<'_>) {
         while let Some(named) = self.wanted.pop_first() {
-            let schema = read(registry, topic, named).await;
+            let schema = read(topic, named).await;
             self.known.insert(named, schema.map_err(|error| error.message));
         }
     }
@@ -129,14 +129,11 @@ impl PageSchemas {
     }
 }
 
-async fn read(
-    registry: &RegistryCall<'_>,
-    topic: &str,
-    named: NamedSchema,
-) -> RegistryResult<ReadSchema> {
-    let subject = SubjectName::parse(&named.side.subject(topic)).ok();
+async fn read(topic: &TopicSchemas<'_>, named: NamedSchema) -> RegistryResult<ReadSchema> {
+    let registry = &topic.call;
+    let subject = topic.subject(named.side);
     let found = registry.by_key(named.key, subject.as_ref()).await?;
-    let used = registry.shown_use(&found, subject.as_ref());
+    let used = registry.shown_use(&found, subject.as_ref()).filter(|_| !topic.is_shared);
     let description = SchemaOfRecord {
         id: found.id,
         schema_type: found.schema.format.name(),

@@ -352,7 +352,7 @@ impl ScanWork {
             };
             self = service.work_for(&caller, decode).await;
             let Some(schemas) = self.scan.wanted_schemas() else { return Ok(self) };
-            schemas.read_wanted(&call.registry()?.call(&caller), topic).await;
+            schemas.read_wanted(&call.registry()?.for_records(&caller, topic)).await;
         }
     }
 }
