@@ -45,6 +45,19 @@ fn check_files(path: &Path) -> Result<usize> {
 }
 
 #[tokio::test]
+async fn an_export_has_a_link_without_mirrors() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("link-export")?;
+    let (east, west) = two_clusters(&scratch).await?;
+    ensure!(!west.ask("export").await?.contains("links"));
+    west.ask(&format!("link create east --source {}", east.bootstrap())).await?;
+    ends(&west, "export", 0, "links:\n- name: east").await?;
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn apply_creates_a_link_once_and_leaves_its_topics_to_it() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("link-apply")?;

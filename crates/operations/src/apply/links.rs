@@ -175,6 +175,11 @@ impl LinkChanges {
             let settings = &link.definition.settings;
             let has_rules = (settings.acls && declared.acls.is_some())
                 || (settings.quotas && declared.quotas.is_some());
+            if prunes && settings.schema_registry.is_some() && declared.schemas.is_some() {
+                changes.notes.push(format!(
+                    "link {name} copies schemas; declare those too, or --prune soft-deletes them"
+                ));
+            }
             if prunes && has_rules {
                 changes.notes.push(format!(
                     "link {name} copies ACLs or quotas; declare those too, or --prune deletes them"

@@ -71,7 +71,7 @@ pub async fn export_schemas(
     Ok(())
 }
 
-/// Whether a link mirrors one of a manifest's topics. A cluster without mirrors is not asked for its links.
+/// Whether a link mirrors one of a manifest's topics.
 pub async fn has_mirrors(client: &mut ClusterClient, manifest: &Manifest) -> Result<bool, Failure> {
     let names: Vec<&String> = manifest.topics.iter().flatten().map(|topic| &topic.name).collect();
     Ok(!TopicsOfLinks::read(client, &names, |_| false).await?.mirrors.is_empty())
@@ -79,7 +79,8 @@ pub async fn has_mirrors(client: &mut ClusterClient, manifest: &Manifest) -> Res
 
 /// Adds the links of a cluster to a manifest, without their client options.
 pub async fn export_links(links: &LinkClient, manifest: &mut Manifest) -> Result<(), Failure> {
-    manifest.links = Some(links.list().await?.into_iter().map(Into::into).collect());
+    let entries: Vec<_> = links.list().await?.into_iter().map(Into::into).collect();
+    manifest.links = Some(entries).filter(|entries| !entries.is_empty());
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use ottla_client::topic_changes::{
     WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
 };
 use ottla_client::users::{CredentialRow, UserRow, delete_user, set_password};
+use ottla_control_api::topic_configs::GROWTH_MAX;
 use ottla_links::LinkDefinition;
 use ottla_links::reports::CreateLinkOptions;
 use ottla_model::{AclBinding, ScramMechanism, counted};
@@ -247,6 +248,8 @@ impl ApplyPlan {
             Some((before, after)) if after > before => {
                 self.steps.push(PlanStep::GrowTopic { name: name.clone(), before, after });
             }
+            // The number of a topic that grows by itself is its minimum.
+            Some(_) if old.configs.contains_key(GROWTH_MAX) => {}
             Some((before, after)) if after < before => self.errors.push(format!(
                 "topic {name} has {} and cannot shrink to {after}; declare at least {before}",
                 counted(before, "partition")

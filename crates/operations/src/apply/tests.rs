@@ -51,6 +51,15 @@ fn an_export_applies_without_a_change() {
 }
 
 #[test]
+fn a_topic_that_has_grown_by_itself_needs_no_change() {
+    let text = "topics: [{name: t, partitions: 1, configs: {ottla.partitions.max: 4}}]";
+    let topics = declared(&text.replace('1', "4")).unwrap().topics.unwrap();
+    let grown = Present { topics, ..Present::default() };
+    let plan = ApplyPlan::new(&declared(text).unwrap(), &grown, &BTreeSet::new(), true);
+    assert!(plan.errors.is_empty() && plan.steps.is_empty(), "{:?}", plan.errors);
+}
+
+#[test]
 fn only_prune_deletes_and_only_of_the_listed_kinds() {
     let text = "topics: [{name: orders, partitions: 4, configs: {retention.ms: 1h}}]";
     let changes = [

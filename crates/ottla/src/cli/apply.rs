@@ -133,15 +133,20 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
         }
         added => added?,
     };
-    if has_mirrors(&mut client, &manifest).await? {
-        let added =
-            async { export_links(&LinkClient::new(address.admin().await?), &mut manifest).await };
-        if let Err(failure) = Box::pin(added).await {
-            warn_of_omission("links", &failure);
-        }
-    }
     if !Box::pin(is_ottla(address)).await? {
         return Ok(manifest);
+    }
+    let is_inside = client.context().security.namespace.is_some();
+    if !is_inside {
+        let added =
+            async { export_links(&LinkClient::new(address.admin().await?), &mut manifest).await };
+        // The user of a namespace may list no links, and has none.
+        if let Err(failure) = Box::pin(added).await
+            && (!(failure.is_denied() || failure.is_not_found())
+                || has_mirrors(&mut client, &manifest).await?)
+        {
+            warn_of_omission("links", &failure);
+        }
     }
     match Box::pin(export_events(&mut client, &mut manifest)).await {
         // The switch is no part of a namespace's file.
@@ -157,7 +162,6 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
     let listed = async {
         let admin = address.admin().await?;
         export_aliases(&admin, &mut manifest).await?;
-        let is_inside = client.context().security.namespace.is_some();
         let rows = if is_inside { Vec::new() } else { admin.namespaces().await? };
         Ok((admin, rows))
     };
