@@ -71,7 +71,8 @@ pub use self::security::{Revocation, RevocationOutcome};
 pub use self::sources::{SourceReport, SourceReportPage};
 pub use self::tables::{TablePhase, TableReport, TableSize};
 
-const NO_BROKER: &str = "no broker runs on this node; use the admin port of a broker";
+const NO_BROKER: &str =
+    "no broker runs on this node, or it is still starting; use the admin port of a broker";
 
 const CREDENTIAL_ENDED: &str = "the credential has ended during the request; log in again";
 
