@@ -303,8 +303,7 @@ mod tests {
         let mut run = SampledRun { length: Duration::from_secs(7_200), ..SampledRun::default() };
         for minute in 0..120 {
             let at = Duration::from_secs(minute * 60);
-            for (resource, value) in
-                [(Resource::Descriptors, 40 + minute), (Resource::Threads, 9)]
+            for (resource, value) in [(Resource::Descriptors, 40 + minute), (Resource::Threads, 9)]
             {
                 run.series.entry((name.clone(), resource)).or_default().push(Sample { at, value });
             }
