@@ -109,10 +109,10 @@ impl VirtualCluster {
             nonce: Some(LeaseNonce(1)),
         }));
         let large_from = (MergeConfigs::DEFAULT.large_from_bytes / scale).to_string();
-        cluster.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs {
-            entity: [(EntityKind::Broker, None)].into(),
-            changes: [(MergeConfigs::LARGE_FROM.to_owned(), Some(large_from))].into(),
-        }));
+        cluster.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(
+            [(EntityKind::Broker, None)].into(),
+            [(MergeConfigs::LARGE_FROM.to_owned(), Some(large_from))].into(),
+        )));
         for first in (0..cluster.partitions()).step_by(TOPIC_PARTITIONS as usize) {
             cluster.apply(CommandBody::CreateTopic(CreateTopic {
                 id: partition(first).topic,

@@ -109,14 +109,15 @@ pub trait Inspection: Send + Sync + 'static {
     /// The configs of all brokers and groups; below feature level 10 also the quotas and credentials of clients.
     async fn entity_configs(&self) -> Result<EntityConfigs, CallError>;
 
-    /// Changes configs of a broker or of clients. Refused: there would be too many bytes of them.
+    /// Changes configs of a broker or of clients. `false`: they have other values than expected, maybe by an earlier
+    /// try of this call. Refused: there would be too many bytes of them.
     ///
     /// # Errors
     /// [`CallError::FeatureLevel`] in a cluster that keeps none yet.
     async fn change_entity_configs(
         &self,
         command: ChangeEntityConfigs,
-    ) -> Result<(), OpError<TextTooLong>>;
+    ) -> Result<bool, OpError<TextTooLong>>;
 }
 
 #[async_trait]
@@ -160,9 +161,10 @@ impl<C: ControlPlane> Inspection for C {
     async fn change_entity_configs(
         &self,
         command: ChangeEntityConfigs,
-    ) -> Result<(), OpError<TextTooLong>> {
+    ) -> Result<bool, OpError<TextTooLong>> {
         match self.propose(CommandBody::ChangeEntityConfigs(command)).await?.reply {
-            CommandReply::Done => Ok(()),
+            CommandReply::Done => Ok(true),
+            CommandReply::ConfigsDiffer => Ok(false),
             CommandReply::TextTooLong(too_long) => Err(OpError::Refused(too_long)),
             other => Err(CallError::unexpected(&other).into()),
         }

@@ -118,7 +118,7 @@ impl<C: ControlPlane> TopicCommands for C {
             CommandReply::TopicConfigsChanged(false) => {
                 Err(OpError::Refused(ConfigsRefusal::UnknownTopic))
             }
-            CommandReply::TopicConfigsDiffer => Err(OpError::Refused(ConfigsRefusal::Changed)),
+            CommandReply::ConfigsDiffer => Err(OpError::Refused(ConfigsRefusal::Changed)),
             other => Err(CallError::unexpected(&other).into()),
         }
     }

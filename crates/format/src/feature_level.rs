@@ -100,6 +100,9 @@ pub const COUNTED_DOWNTIME_FROM: FeatureLevel = FeatureLevel(15);
 /// From this level on, the configs of groups are a security table, and not among those of brokers.
 pub const GROUP_CONFIG_TABLE_FROM: FeatureLevel = FeatureLevel(15);
 
+/// From this level on, a change of the configs of a broker, group or subscription can expect their present values.
+pub const EXPECTED_CONFIGS_FROM: FeatureLevel = FeatureLevel(15);
+
 /// A node that knows this level takes forwarded requests about groups in the coordinator's own terms.
 pub const GROUP_REQUESTS_FROM: FeatureLevel = FeatureLevel(15);
 

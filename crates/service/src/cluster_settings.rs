@@ -34,8 +34,6 @@ pub struct ClusterSettings {
     inline: RwLock<InlineTerms>,
     topic_defaults: RwLock<Arc<TopicDefaults>>,
     transactions: RwLock<TransactionConfigs>,
-    /// Held from the read of a list config to its write, so that two edits of its words do not undo each other.
-    pub(crate) list_edit: tokio::sync::Mutex<()>,
 }
 
 impl ClusterSettings {
@@ -44,8 +42,7 @@ impl ClusterSettings {
         let feature_level = RwLock::new(LEVEL_UNTOLD.min(level_max));
         let (inline, topic_defaults) = Default::default();
         let transactions = RwLock::new(TransactionConfigs::DEFAULT);
-        let list_edit = tokio::sync::Mutex::new(());
-        Self { id, has_local_store, feature_level, inline, topic_defaults, transactions, list_edit }
+        Self { id, has_local_store, feature_level, inline, topic_defaults, transactions }
     }
 
     pub(crate) fn feature_level(&self) -> FeatureLevel {

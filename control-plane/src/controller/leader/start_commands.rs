@@ -161,7 +161,7 @@ impl LeaderTerm {
             let names = [InlineConfigs::BROKER_RATE, InlineConfigs::CLUSTER_RATE];
             changes.extend(names.map(|name| (name.to_owned(), Some(rate.to_string()))));
         }
-        let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
+        let change = ChangeEntityConfigs::new([(EntityKind::Broker, None)].into(), changes);
         self.proposer.propose(CommandBody::ChangeEntityConfigs(change)).await.map(drop)
     }
 

@@ -39,6 +39,9 @@ pub enum EntityKind {
 /// The version of values and commands that may name a group.
 const GROUPS_VERSION: u8 = 2;
 
+/// The version of a change with expected values.
+const EXPECTED_VERSION: u8 = 3;
+
 /// The lowest version that can express an entity.
 pub fn entity_version(entity: &ConfigEntity) -> u8 {
     if entity.contains_key(&EntityKind::Group) { GROUPS_VERSION } else { 1 }
@@ -69,37 +72,64 @@ pub struct ChangeEntityConfigs {
     pub entity: ConfigEntity,
     /// The new values, already validated. `None` removes a config.
     pub changes: BTreeMap<String, Option<String>>,
+    /// The values from which the new ones were computed; `None` for one that was not set. Nothing changes when the
+    /// entity has others by now.
+    pub expected: BTreeMap<String, Option<String>>,
+}
+
+impl ChangeEntityConfigs {
+    /// A change that does not depend on the present values.
+    pub fn new(entity: ConfigEntity, changes: BTreeMap<String, Option<String>>) -> Self {
+        Self { entity, changes, expected: BTreeMap::new() }
+    }
+}
+
+/// Whether configs have the expected values.
+pub fn has_expected_values(
+    configs: Option<&BTreeMap<String, String>>,
+    expected: &BTreeMap<String, Option<String>>,
+) -> bool {
+    let present = |name: &String| configs.and_then(|configs| configs.get(name));
+    expected.iter().all(|(name, value)| present(name) == value.as_ref())
 }
 
 impl fmt::Debug for ChangeEntityConfigs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("ChangeEntityConfigs");
-        shown.field("entity", &self.entity).field("changes", &ShownConfigs(&self.changes)).finish()
+        shown.field("entity", &self.entity).field("changes", &ShownConfigs(&self.changes));
+        shown.field("expected", &ShownConfigs(&self.expected)).finish()
     }
 }
 
-/// `entity · changes`; version 2 has a group in the entity
+/// `entity · changes · [expected values, as changes]`; version 2 has a group in the entity, and version 3 the last part
 impl CommandField for ChangeEntityConfigs {
     fn version(&self) -> u8 {
-        entity_version(&self.entity)
+        if self.expected.is_empty() { entity_version(&self.entity) } else { EXPECTED_VERSION }
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
         put_entity(out, &self.entity);
         put_changes(out, &self.changes);
+        if self.version() >= EXPECTED_VERSION {
+            put_changes(out, &self.expected);
+        }
     }
 
     fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
         let entity = read_entity(r)?;
-        check_lowest(version, entity_version(&entity))?;
-        Ok(Self { entity, changes: read_changes(r)? })
+        let mut change = Self::new(entity, read_changes(r)?);
+        if version >= EXPECTED_VERSION {
+            change.expected = read_changes(r)?;
+        }
+        check_lowest(version, change.version())?;
+        Ok(change)
     }
 
     fn check_texts(&self) -> TextCheck {
         for name in self.entity.values().flatten() {
             check_text("the name of a broker or client", name.len(), ENTITY_TEXT_BYTES_MAX)?;
         }
-        for (name, value) in &self.changes {
+        for (name, value) in self.changes.iter().chain(&self.expected) {
             check_text("the name of a config", name.len(), ENTITY_TEXT_BYTES_MAX)?;
             let value = value.as_deref().unwrap_or_default();
             check_text("the value of a config", value.len(), CONFIG_VALUE_BYTES_MAX)?;

@@ -142,7 +142,7 @@ commands! {
     25 CommitMerge(commit: CommitMerge) as commit_merge -> MergeCommitted, levels [3];
 
     /// Sets and removes configs of a topic. The reply is [`CommandReply::TopicConfigsChanged`],
-    /// [`CommandReply::TopicConfigsDiffer`] or [`CommandReply::TextTooLong`].
+    /// [`CommandReply::ConfigsDiffer`] or [`CommandReply::TextTooLong`].
     26 ChangeTopicConfigs(change: ChangeTopicConfigs) as change_topic_configs -> Any, levels [3, 6, 9];
 
     /// Deletes offsets of a consumer group.
@@ -151,9 +151,9 @@ commands! {
     /// Deletes a consumer group without members: its offsets and its metadata.
     28 DeleteGroup(delete: DeleteGroup) as delete_group -> GroupStored, levels [4];
 
-    /// Sets and removes configs of brokers or clients. The reply is [`CommandReply::Done`] or
-    /// [`CommandReply::TextTooLong`].
-    29 ChangeEntityConfigs(change: ChangeEntityConfigs) as change_entity_configs -> Any, levels [4, 5];
+    /// Sets and removes configs of brokers or clients. The reply is [`CommandReply::Done`],
+    /// [`CommandReply::ConfigsDiffer`] or [`CommandReply::TextTooLong`].
+    29 ChangeEntityConfigs(change: ChangeEntityConfigs) as change_entity_configs -> Any, levels [4, 5, 15];
 
     /// Begins the delay of condemned objects: every command of an earlier time than `before` was
     /// applied, and archived if the cluster has an archive, when this one was proposed. The next
@@ -357,8 +357,8 @@ wire_replies! {
     17 MergeCommitted(outcome: Result<MergeOutcome, Fenced>);
     /// Whether the topic exists.
     18 TopicConfigsChanged(exists: bool);
-    /// The topic has other values than expected. Nothing was changed.
-    19 TopicConfigsDiffer;
+    /// The topic or entity has other values than expected. Nothing was changed.
+    19 ConfigsDiffer;
     /// The partitions have the new replicas.
     20 ReplicasAssigned(assignment: Result<(), AssignRefusal>);
     /// Whether each change changed anything, in order.

@@ -34,7 +34,7 @@ pub async fn set_paused(
     let was_paused = access.control.is_paused(job).await?;
     let entity: ConfigEntity = [(EntityKind::Broker, None)].into();
     let changes = [(config.to_owned(), is_paused.then(|| true.to_string()))].into();
-    access.control.change_entity_configs(ChangeEntityConfigs { entity, changes }).await?;
+    access.control.change_entity_configs(ChangeEntityConfigs::new(entity, changes)).await?;
     if is_paused {
         // Work in progress ends with its next command.
         end_lease(access, job).await?;

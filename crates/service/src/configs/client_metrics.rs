@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use ottla_control_api::ControlPlane;
-use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
+use ottla_format::command::EntityConfigs;
 
-use super::entity::{change_entity, set_configs};
+use super::entity::set_configs;
 use super::values::{ConfigChanges, DescribedConfig, INT, LIST, SOURCE_DEFAULT};
 use crate::context::Context;
 use crate::limits;
@@ -60,14 +59,12 @@ pub fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
     set.keys().filter_map(subscription_name)
 }
 
-/// Changes a subscription.
-pub async fn change(
+/// Checks a change of a subscription. Returns it in its stored form.
+pub async fn checked(
     context: &Context,
-    control: &dyn ControlPlane,
     name: &str,
     mut changes: ConfigChanges,
-    validate_only: bool,
-) -> Result<(), ServiceError> {
+) -> Result<ConfigChanges, ServiceError> {
     check_name(name)?;
     let mut set = set_configs(context).await?;
     let mut configs = set.remove(&entity(name)).unwrap_or_default();
@@ -91,10 +88,7 @@ pub async fn change(
             format!("the limit of {} subscriptions is reached", limits::SUBSCRIPTIONS_MAX);
         return Err(ServiceError::new(Kind::PolicyViolation, message));
     }
-    if validate_only || changes.is_empty() {
-        return Ok(());
-    }
-    change_entity(context, control, ChangeEntityConfigs { entity: entity(name), changes }).await
+    Ok(changes)
 }
 
 fn check_name(name: &str) -> Result<(), ServiceError> {

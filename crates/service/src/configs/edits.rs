@@ -6,6 +6,7 @@ use ottla_control_api::topic_configs::{self, ConfigType, REPLICAS};
 use ottla_control_api::view::TopicInfo;
 use ottla_format::limits::TOPIC_CONFIG_VALUE_BYTES_MAX;
 
+use super::entity::EntityChange;
 use super::topic::TopicChange;
 use super::values::ConfigChanges;
 use crate::routing::placement::assignment::ChosenReplicas;
@@ -36,7 +37,7 @@ impl EditKind {
     /// Removes words from a list.
     pub const SUBTRACT: Self = Self(3);
 
-    pub(crate) fn depends_on_present_value(self) -> bool {
+    fn depends_on_present_value(self) -> bool {
         self == Self::APPEND || self == Self::SUBTRACT
     }
 }
@@ -68,22 +69,25 @@ fn list_of_topic(topic: &TopicInfo, name: &str) -> Option<String> {
     })
 }
 
-/// The changes of a resource other than a topic, which has the configs `set`. `list_default` returns the default of
+/// The change of a resource other than a topic, which has the configs `set`. `list_default` returns the default of
 /// a config that is a list.
-pub(crate) fn other_changes(
+pub(crate) fn entity_change(
     set: &BTreeMap<String, String>,
     configs: &[ConfigEdit<'_>],
     list_default: impl Fn(&str) -> Option<&'static str>,
-) -> Result<ConfigChanges, ServiceError> {
-    let mut changes = ConfigChanges::new();
+) -> Result<EntityChange, ServiceError> {
+    let mut change = EntityChange::default();
     for config in configs {
         let present = || {
             let default = list_default(config.name)?;
             Some(set.get(config.name).map_or(default, String::as_str).to_owned())
         };
-        insert_once(&mut changes, config, changed_value(config, present)?)?;
+        insert_once(&mut change.changes, config, changed_value(config, present)?)?;
+        if config.kind.depends_on_present_value() {
+            change.expected.insert(config.name.to_owned(), set.get(config.name).cloned());
+        }
     }
-    Ok(changes)
+    Ok(change)
 }
 
 fn insert_once(

@@ -1,10 +1,14 @@
 //! The stored configs of brokers and subscriptions; below feature level 15 also those of groups.
 
+use ottla_authorizer::AuditEntry;
 use ottla_control_api::{ControlPlane, OpError, retry};
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs, EntityKind, entity_configs_bytes};
+use ottla_format::feature_level::EXPECTED_CONFIGS_FROM;
 use ottla_format::limits::ENTITY_CONFIGS_BYTES_MAX;
 use tokio::time::Instant;
 
+use super::topic::has_level;
+use super::values::ConfigChanges;
 use crate::context::Context;
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
@@ -14,6 +18,32 @@ const BROKERS_BYTES_MAX: usize = ENTITY_CONFIGS_BYTES_MAX - 4 * 1024;
 
 /// All other configs leave room for those of brokers.
 const OTHERS_BYTES_MAX: usize = ENTITY_CONFIGS_BYTES_MAX / 4 * 3;
+
+/// A change of the configs of a resource other than a topic.
+#[derive(Debug, Default)]
+pub(crate) struct EntityChange {
+    pub changes: ConfigChanges,
+    /// The present values of the lists whose words it edits.
+    pub expected: ConfigChanges,
+}
+
+/// The end of one attempt at a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EditOutcome {
+    Done,
+    /// Another change came first, so this one must be computed again.
+    Outdated,
+}
+
+impl EditOutcome {
+    /// Writes the audit entry of an attempt, unless another attempt follows.
+    pub fn audit(result: &Result<Self, ServiceError>, entry: AuditEntry) {
+        match result {
+            Ok(Self::Outdated) => entry.discard(),
+            _ => entry.finish(result),
+        }
+    }
+}
 
 /// The configs of all brokers and clients.
 pub(crate) async fn set_configs(context: &Context) -> Result<EntityConfigs, Kind> {
@@ -27,13 +57,21 @@ pub(crate) async fn set_configs(context: &Context) -> Result<EntityConfigs, Kind
 pub(crate) async fn change_entity(
     context: &Context,
     control: &dyn ControlPlane,
-    command: ChangeEntityConfigs,
-) -> Result<(), ServiceError> {
+    mut command: ChangeEntityConfigs,
+) -> Result<EditOutcome, ServiceError> {
+    if !command.expected.is_empty() && !has_level(context, EXPECTED_CONFIGS_FROM).await? {
+        command.expected.clear();
+    }
     check_room(set_configs(context).await?, &command)?;
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
     let call = || control.change_entity_configs(command.clone());
     match retry(&context.random, Some(deadline), call).await {
-        Ok(()) => Ok(()),
+        Ok(true) => {
+            // Otherwise the next look has it.
+            let _ = context.read_cluster_settings().await;
+            Ok(EditOutcome::Done)
+        }
+        Ok(false) => Ok(EditOutcome::Outdated),
         Err(OpError::Refused(too_long)) => {
             Err(ServiceError::new(Kind::PolicyViolation, too_long.to_string()))
         }

@@ -9,10 +9,8 @@ use ottla_authorizer::AuditEntry;
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{
-    ConfigsRefusal, ControlPlane, OpError, ShareConfigs, TopicCommands as _, retry,
-};
-use ottla_format::command::ChangeTopicConfigs;
+use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _, retry};
+use ottla_format::command::{ChangeEntityConfigs, ChangeTopicConfigs, ConfigEntity};
 use ottla_groups::configs::{STREAMS_RACK_AWARE_TAGS, StoredConfigs};
 use ottla_model::{AclResource, ResourceType, TopicName};
 use tokio::time::Instant;
@@ -26,6 +24,7 @@ use super::resolver::{AclOperation, Resolver, check_changeable};
 use super::topics::wait_for;
 use super::{Access, Caller, Service, TopicKey};
 use crate::configs::edits::{self, ConfigEdit};
+use crate::configs::entity::{EditOutcome, EntityChange};
 use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
@@ -171,13 +170,11 @@ impl<'a> NamedEntity<'a> {
         }
     }
 
-    /// The configs that are set.
-    async fn set(&self, context: &Context) -> Result<BTreeMap<String, String>, ServiceError> {
-        let entity = match self {
+    fn stored(&self) -> ConfigEntity {
+        match self {
             Self::Broker(name) => broker::entity(name),
             Self::ClientMetrics(name) => pushed_metrics::entity(name),
-        };
-        Ok(entity::set_configs(context).await?.remove(&entity).unwrap_or_default())
+        }
     }
 
     fn audit(&self, access: Access<'_>, action: &'static str) -> AuditEntry {
@@ -189,20 +186,14 @@ impl<'a> NamedEntity<'a> {
         }
     }
 
-    async fn change(
+    async fn checked(
         &self,
         context: &Context,
-        control: &dyn ControlPlane,
         changes: ConfigChanges,
-        validate_only: bool,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<ConfigChanges, ServiceError> {
         match self {
-            Self::Broker(name) => {
-                broker::change(context, control, name, changes, validate_only).await
-            }
-            Self::ClientMetrics(name) => {
-                client_metrics::change(context, control, name, changes, validate_only).await
-            }
+            Self::Broker(name) => broker::checked(context, name, changes).await,
+            Self::ClientMetrics(name) => client_metrics::checked(context, name, changes).await,
         }
     }
 }
@@ -302,13 +293,12 @@ impl Service {
             if resource.kind != ResourceKind::TOPIC {
                 let compute = |set: &BTreeMap<String, String>| match others {
                     OtherConfigs::Kept => {
-                        edits::other_changes(set, configs, |name| resource.list_default(name))
+                        edits::entity_change(set, configs, |name| resource.list_default(name))
                     }
-                    OtherConfigs::Reset => edits::replacement(set.keys().cloned(), configs),
-                };
-                let _lock = match configs.iter().any(|edit| edit.kind.depends_on_present_value()) {
-                    true => Some(self.context.cluster.list_edit.lock().await),
-                    false => None,
+                    OtherConfigs::Reset => {
+                        let changes = edits::replacement(set.keys().cloned(), configs)?;
+                        Ok(EntityChange { changes, ..EntityChange::default() })
+                    }
                 };
                 return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
@@ -341,32 +331,57 @@ impl Service {
     }
 
     /// Changes configs that the caller may change, of a resource other than a topic. `compute` makes the change from
-    /// the configs that are set.
+    /// the configs that are set, and does so again when another change has come first.
     async fn alter_entity(
         &self,
         caller: &Caller,
         action: &'static str,
         resource: ConfigResource<'_>,
         validate_only: bool,
-        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<ConfigChanges, ServiceError>,
+        compute: impl Fn(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
     ) -> Result<(), ServiceError> {
-        if resource.kind == ResourceKind::GROUP {
-            let id = group_of(&self.access(caller).scope(), resource.name)?;
-            return self.alter_group(caller, action, id, validate_only, compute).await;
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+        while Instant::now() < deadline {
+            let outcome = if resource.kind == ResourceKind::GROUP {
+                let id = group_of(&self.access(caller).scope(), resource.name)?;
+                self.alter_group(caller, action, id, validate_only, &compute).await?
+            } else {
+                let named = NamedEntity::of(resource)?;
+                self.alter_named(caller, action, named, validate_only, &compute).await?
+            };
+            if outcome == EditOutcome::Done {
+                return Ok(());
+            }
         }
-        let entity = NamedEntity::of(resource)?;
-        let control = self.control_for(caller);
-        let before = entity.set(&self.context).await?;
-        let changes = compute(&before)?;
+        Err(Kind::TimedOut.into())
+    }
+
+    async fn alter_named(
+        &self,
+        caller: &Caller,
+        action: &'static str,
+        named: NamedEntity<'_>,
+        validate_only: bool,
+        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
+    ) -> Result<EditOutcome, ServiceError> {
+        let context = &*self.context;
+        let entity = named.stored();
+        let before = entity::set_configs(context).await?.remove(&entity).unwrap_or_default();
+        let EntityChange { changes, expected } = compute(&before)?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
-        entity.change(&self.context, &control, changes.clone(), true).await?;
+        let checked = named.checked(context, changes.clone()).await?;
         if validate_only {
-            return Ok(());
+            return Ok(EditOutcome::Done);
         }
-        let entry = with_changes(entity.audit(self.access(caller), action), &before, &changes);
-        let changed = entity.change(&self.context, &control, changes, false).await;
-        entry.finish(&changed);
-        changed
+        let entry = with_changes(named.audit(self.access(caller), action), &before, &changes);
+        let outcome = if checked.is_empty() {
+            Ok(EditOutcome::Done)
+        } else {
+            let command = ChangeEntityConfigs { entity, changes: checked, expected };
+            entity::change_entity(context, &self.control_for(caller), command).await
+        };
+        EditOutcome::audit(&outcome, entry);
+        outcome
     }
 
     /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the checked change

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use ottla_control_api::ShareConfigs;
 use ottla_control_api::names::NameScope;
-use ottla_control_api::security::{GroupConfigEdit, SecurityChange, SecurityEntry};
+use ottla_control_api::security::{
+    GroupConfigEdit, SecurityChange, SecurityEntry, SecurityError, SecurityRefusal,
+};
 use ottla_format::command::{ChangeEntityConfigs, EntityKind};
 use ottla_format::feature_level::GROUP_CONFIG_TABLE_FROM;
 use ottla_groups::configs::StoredConfigs;
@@ -13,7 +15,7 @@ use ottla_model::{GroupId, ResourceType};
 
 use super::configs::with_changes;
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
-use crate::configs::entity::{change_entity, set_configs};
+use crate::configs::entity::{EditOutcome, EntityChange, change_entity, set_configs};
 use crate::configs::group;
 use crate::configs::topic::has_level;
 use crate::configs::values::ConfigChanges;
@@ -58,12 +60,12 @@ impl Service {
         action: &'static str,
         id: GroupId,
         validate_only: bool,
-        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<ConfigChanges, ServiceError>,
-    ) -> Result<(), ServiceError> {
+        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
+    ) -> Result<EditOutcome, ServiceError> {
         let stored = self.current_configs().await?;
         let set = stored.of_group(&id);
         let before = set.own.cloned().unwrap_or_default();
-        let changes = compute(&before)?;
+        let EntityChange { changes, expected } = compute(&before)?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
         let mut changes = group::checked(&self.context, set, changes).await?;
         let resolver = self.resolver(caller);
@@ -80,7 +82,7 @@ impl Service {
             self.letter_topic(resolver, name)?;
         }
         if validate_only || changes.is_empty() {
-            return Ok(());
+            return Ok(EditOutcome::Done);
         }
         let entry = resolver.access.of_stored().audit(action, ResourceType::Group, id.as_str());
         let entry = with_changes(entry, &before, &changes);
@@ -89,10 +91,11 @@ impl Service {
             editor: changes.values().any(Option::is_some).then(|| caller.principal.clone()),
             letter_owner: letter_topic.map(|_| self.work_owner(caller)),
             changes,
+            expected,
         };
-        let changed = self.store_group_configs(caller, &stored, edit).await;
-        entry.finish(&changed);
-        changed
+        let outcome = self.store_group_configs(caller, &stored, edit).await;
+        EditOutcome::audit(&outcome, entry);
+        outcome
     }
 
     async fn store_group_configs(
@@ -100,22 +103,24 @@ impl Service {
         caller: &Caller,
         stored: &StoredConfigs,
         edit: GroupConfigEdit,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<EditOutcome, ServiceError> {
         if !has_level(&self.context, GROUP_CONFIG_TABLE_FROM).await? {
             let entity = [(EntityKind::Group, Some(edit.group.as_str().to_owned()))].into();
-            let command = ChangeEntityConfigs { entity, changes: edit.changes };
-            change_entity(&self.context, &self.control_for(caller), command).await?;
-            // Otherwise the next look has it.
-            let _ = self.context.read_cluster_settings().await;
-            return Ok(());
+            let command = ChangeEntityConfigs::new(entity, edit.changes);
+            return change_entity(&self.context, &self.control_for(caller), command).await;
         }
         if let Some(after) = edit.applied_to(stored.entry(&edit.group)) {
             self.check_share(caller, &SecurityEntry::GroupConfigs(after.into()))?;
         }
         let change = SecurityChange::ConfigureGroup(edit.into());
         let mut results = self.change_security(caller, vec![change]).await;
-        results.pop().expect("one result for each change")?;
-        Ok(())
+        match results.pop().expect("one result for each change") {
+            Ok(_) => Ok(EditOutcome::Done),
+            Err(SecurityError::Refused(SecurityRefusal::ConfigsDiffer)) => {
+                Ok(EditOutcome::Outdated)
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Refuses an entry beyond its user's share of the table. An operator may fill the table.

@@ -39,7 +39,7 @@ impl World {
             (InlineConfigs::BROKER_RATE.to_owned(), Some(rate.to_string())),
         ];
         let entity = [(EntityKind::Broker, None)].into();
-        let change = ChangeEntityConfigs { entity, changes: changes.into() };
+        let change = ChangeEntityConfigs::new(entity, changes.into());
         self.propose_at_leader(CommandBody::ChangeEntityConfigs(change));
     }
 
@@ -61,7 +61,7 @@ impl World {
     /// Sets a config of all brokers, if a leader applies the command.
     pub(super) fn set_config(&self, name: &str, value: impl ToString) {
         let changes = [(name.to_owned(), Some(value.to_string()))].into();
-        let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
+        let change = ChangeEntityConfigs::new([(EntityKind::Broker, None)].into(), changes);
         self.propose_at_leader(CommandBody::ChangeEntityConfigs(change));
     }
 

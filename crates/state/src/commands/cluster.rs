@@ -44,7 +44,10 @@
 //!   Objects that are committed here are known by their own names.
 
 use ottla_control_api::view::Change;
-use ottla_format::command::{ChangeEntityConfigs, CommandReply, LevelRefusal, StepTime};
+use ottla_format::command::{
+    ChangeEntityConfigs, CommandReply, LevelRefusal, StepTime, configured_group,
+    has_expected_values,
+};
 use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{ProducerId, TimestampMs};
 
@@ -106,12 +109,20 @@ impl State {
         self.membership_changed(changes);
     }
 
-    /// Changes configs of a broker or of clients, unless there would be too many bytes of them.
+    /// Changes configs of a broker or of clients, unless they differ from the expected ones or would have too many bytes.
     pub(super) fn change_entity_configs(
         &mut self,
         change: &ChangeEntityConfigs,
         changes: &mut ViewChanges,
     ) -> CommandReply {
+        // Only the levels at which groups have their own table have expected values.
+        let present = match configured_group(&change.entity) {
+            Some(group) => self.security.group_configs(&group.into()).map(|entry| &entry.configs),
+            None => self.entity_configs.entry().and_then(|all| all.get(&change.entity)),
+        };
+        if !has_expected_values(present, &change.expected) {
+            return CommandReply::ConfigsDiffer;
+        }
         let changed = if self.feature_level() >= SECURITY_TABLES_FROM {
             self.change_configs_and_security(change, changes)
         } else {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ottla_control_api::view::Change;
 use ottla_format::command::{
     ChangeEntityConfigs, GroupConfigEdit, SecurityChange, SecurityEntry, SecurityKey,
-    SecurityRefusal, TextTooLong,
+    SecurityRefusal, TextTooLong, has_expected_values,
 };
 
 use crate::State;
@@ -129,7 +129,11 @@ impl State {
         edit: &GroupConfigEdit,
         changes: &mut ViewChanges,
     ) -> Result<bool, SecurityRefusal> {
-        match edit.applied_to(self.security.group_configs(&edit.group)) {
+        let before = self.security.group_configs(&edit.group);
+        if !has_expected_values(before.map(|entry| &entry.configs), &edit.expected) {
+            return Err(SecurityRefusal::ConfigsDiffer);
+        }
+        match edit.applied_to(before) {
             Some(entry) => self.put_entry(SecurityEntry::GroupConfigs(entry.into()), changes),
             None => Ok(self.remove_entry(SecurityKey::GroupConfigs(edit.group.clone()), changes)),
         }

@@ -96,7 +96,7 @@ impl State {
         };
         let mut configs = topic.configs.clone();
         if change.expected.iter().any(|(name, value)| configs.get(name) != value.as_ref()) {
-            return CommandReply::TopicConfigsDiffer;
+            return CommandReply::ConfigsDiffer;
         }
         for (name, value) in &change.changes {
             match value {

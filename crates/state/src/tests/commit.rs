@@ -185,7 +185,7 @@ fn topics_without_a_type_of_timestamps_follow_the_default_of_all_brokers() {
     let entity = [(EntityKind::Broker, None)].into();
     let value = Some("LogAppendTime".to_owned());
     let changes = [("log.message.timestamp.type".to_owned(), value)].into();
-    fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }));
+    fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes)));
     let is_stamped = |fixture: &mut Fixture, topic| {
         let outcomes = fixture.commit(vec![batch(partition(topic, 0), 1, None)]);
         let [BatchOutcome::Appended { append_time, .. }] = outcomes[..] else {

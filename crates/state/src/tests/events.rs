@@ -22,7 +22,7 @@ fn named(namespace: &str) -> NamespaceName {
 fn switch(is_on: bool) -> CommandBody {
     let changes = [(ClusterTopic::EVENTS_ENABLE.to_owned(), is_on.then(|| "true".into()))].into();
     let entity = [(EntityKind::Broker, None)].into();
-    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
+    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes))
 }
 
 fn put(entry: SecurityEntry) -> CommandBody {

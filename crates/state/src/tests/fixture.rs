@@ -60,7 +60,7 @@ pub(super) fn inline_batch(
 pub(super) fn switch_inline(is_enabled: bool) -> CommandBody {
     let changes = [(InlineConfigs::ENABLE.to_owned(), Some(is_enabled.to_string()))].into();
     let entity = [(EntityKind::Broker, None)].into();
-    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
+    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes))
 }
 
 /// An object whose batches follow each other without a gap.

@@ -31,7 +31,7 @@ impl JobQueue {
             [(ShareNumber::DELIVERY_LIMIT.name.to_owned(), Some(limit.to_string()))].into();
         queue
             .fixture
-            .apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }));
+            .apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes)));
         queue
             .operate(ShareOperation::Reset(partitions.map(|id| (id, Some(Offset::ZERO))).to_vec()));
         queue

@@ -119,7 +119,7 @@ fn topics_without_a_config_of_their_own_follow_the_default_of_all_brokers() {
     let set = |fixture: &mut Fixture, value: Option<&str>| {
         let changes = [("log.retention.ms".to_owned(), value.map(str::to_owned))].into();
         let entity = [(EntityKind::Broker, None)].into();
-        fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }));
+        fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes)));
     };
     for (own, expected) in [(vec![], Some(10)), (vec![("retention.ms", "60000")], None)] {
         let mut fixture = with_topic(&own);

@@ -153,7 +153,7 @@ fn put(
 fn configure(state: &mut State, user: &str, name: &str, value: Option<&str>) {
     let entity = [(EntityKind::User, Some(user.to_owned()))].into();
     let changes = [(name.to_owned(), value.map(str::to_owned))].into();
-    let body = CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes });
+    let body = CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes));
     assert_eq!(apply(state, 0, body), CommandReply::Done);
 }
 
@@ -256,7 +256,7 @@ fn a_table_that_is_full_of_text_refuses_only_its_own_growth() {
 fn configure_group(state: &mut State, group: &str, value: Option<&str>) {
     let entity = [(EntityKind::Group, Some(group.to_owned()))].into();
     let changes = [("share.isolation.level".to_owned(), value.map(str::to_owned))].into();
-    let body = CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes });
+    let body = CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes));
     assert_eq!(apply(state, 0, body), CommandReply::Done);
 }
 
@@ -281,6 +281,35 @@ fn the_raise_to_level_15_moves_the_configs_of_groups_out_of_the_shared_record() 
     assert_eq!(kept.configs["share.isolation.level"], "read_committed");
     assert_eq!((entries_of(&restored).len(), restored.entity_configs()), (601, others));
     restored.check().unwrap();
+}
+
+#[test]
+fn a_change_of_configs_that_expects_other_values_changes_nothing() {
+    let mut state = at_level(15);
+    let values = |value: Option<&str>| [("list".to_owned(), value.map(str::to_owned))].into();
+    for entity in [(EntityKind::Broker, None), (EntityKind::Group, Some("g".to_owned()))] {
+        let mut change = |expected, value| {
+            let mut change = ChangeEntityConfigs::new([entity.clone()].into(), values(value));
+            change.expected = values(expected);
+            apply(&mut state, 0, CommandBody::ChangeEntityConfigs(change))
+        };
+        assert_eq!(change(None, Some("a")), CommandReply::Done);
+        assert_eq!(change(None, Some("b")), CommandReply::ConfigsDiffer);
+        assert_eq!(change(Some("a"), Some("a,b")), CommandReply::Done);
+    }
+    let edit = |expected| {
+        let edit = GroupConfigEdit {
+            group: "g".into(),
+            changes: values(Some("c")),
+            expected: values(Some(expected)),
+            editor: None,
+            letter_owner: None,
+        };
+        SecurityChange::ConfigureGroup(edit.into())
+    };
+    let reply = apply(&mut state, 0, CommandBody::ChangeSecurity(vec![edit("a"), edit("a,b")]));
+    let results = vec![Err(SecurityRefusal::ConfigsDiffer), Ok(true)];
+    assert_eq!(reply, CommandReply::SecurityChanged(results));
 }
 
 #[test]

@@ -44,7 +44,7 @@ impl QueueFixture {
         let entity = [(EntityKind::Group, Some("g".to_owned()))].into();
         let changes = [(name.to_owned(), Some(value.to_owned()))].into();
         self.fixture
-            .apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }));
+            .apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes)));
     }
 
     /// Every command also arrives as a late copy and as a repetition.

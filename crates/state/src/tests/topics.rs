@@ -114,7 +114,7 @@ fn configs_that_somebody_else_has_changed_stay_as_they_are() {
     };
     let changed = CommandReply::TopicConfigsChanged(true);
     assert_eq!(change(None, "compact"), changed);
-    assert_eq!(change(None, "delete"), CommandReply::TopicConfigsDiffer);
+    assert_eq!(change(None, "delete"), CommandReply::ConfigsDiffer);
     assert_eq!(change(Some("compact"), "compact,delete"), changed);
     let topics = fixture.state.view([]).topics;
     assert_eq!(topics[0].configs["cleanup.policy"], "compact,delete");

@@ -260,7 +260,7 @@ async fn a_last_record_without_a_key_stays() {
 async fn a_long_extent_is_read_and_rewritten_in_slices_and_a_seek_takes_two_requests() {
     let mut compactor = Compactor::new().await;
     let changes = [(MergeConfigs::LARGE_FROM.to_owned(), Some("0".to_owned()))].into();
-    let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
+    let change = ChangeEntityConfigs::new([(EntityKind::Broker, None)].into(), changes);
     compactor.world.control.apply(CommandBody::ChangeEntityConfigs(change)).unwrap();
     for key in (0..90).step_by(3) {
         let value = || Some("v".repeat(400_000));

@@ -35,7 +35,7 @@ fn world() -> World {
 impl World {
     pub(super) fn switch_inline(&self, is_enabled: bool) {
         let changes = [(InlineConfigs::ENABLE.to_owned(), Some(is_enabled.to_string()))].into();
-        let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
+        let change = ChangeEntityConfigs::new([(EntityKind::Broker, None)].into(), changes);
         self.control.apply(CommandBody::ChangeEntityConfigs(change)).unwrap();
     }
 

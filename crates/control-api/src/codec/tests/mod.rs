@@ -379,7 +379,7 @@ fn replies() -> Vec<AppliedCommand> {
         CommandReply::MergeCommitted(Ok(MergeOutcome::DecidedEarlier)),
         CommandReply::MergeCommitted(Err(Fenced)),
         CommandReply::TopicConfigsChanged(true),
-        CommandReply::TopicConfigsDiffer,
+        CommandReply::ConfigsDiffer,
         CommandReply::ReplicasAssigned(Ok(())),
         CommandReply::ReplicasAssigned(Err(AssignRefusal::UnknownTopic)),
         CommandReply::ReplicasAssigned(Err(AssignRefusal::InvalidPartition)),

@@ -58,7 +58,7 @@ impl SecurityChange {
             _ => return None,
         };
         let changes = [(name.to_owned(), value)].into();
-        Some(ChangeEntityConfigs { entity: config_entity(entity), changes })
+        Some(ChangeEntityConfigs::new(config_entity(entity), changes))
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
                 let entity = entity(parts);
                 let change = SecurityChange::of_config(&entity, name, value).unwrap();
                 let changes = [(name.to_owned(), value.map(str::to_owned))].into();
-                assert_eq!(change.to_config(), Some(ChangeEntityConfigs { entity, changes }));
+                assert_eq!(change.to_config(), Some(ChangeEntityConfigs::new(entity, changes)));
             }
         }
         let credential = parse_credential(CREDENTIAL).unwrap();

@@ -71,19 +71,27 @@ pub struct GroupConfigEdit {
     pub group: GroupId,
     /// The new values, already validated. `None` removes a config.
     pub changes: BTreeMap<String, Option<String>>,
+    /// The values from which the new ones were computed. The edit is refused when the group has others by now.
+    pub expected: BTreeMap<String, Option<String>>,
     /// The new editor; `None` keeps the present one.
     pub editor: Option<Principal>,
     /// The new owner of dead letters; `None` keeps the present one.
     pub letter_owner: Option<WorkOwner>,
 }
 
-wire_struct!(GroupConfigEdit { group, changes, editor, letter_owner });
+wire_struct!(GroupConfigEdit { group, changes, expected, editor, letter_owner });
 
 impl GroupConfigEdit {
     /// The edit that a command of the earlier form makes; `None` if its entity is no group.
     pub fn of_entity(change: &ChangeEntityConfigs) -> Option<Self> {
         let group = configured_group(&change.entity)?.into();
-        Some(Self { group, changes: change.changes.clone(), editor: None, letter_owner: None })
+        Some(Self {
+            group,
+            changes: change.changes.clone(),
+            expected: change.expected.clone(),
+            editor: None,
+            letter_owner: None,
+        })
     }
 
     /// The entry after the edit; `None` if it has no config left.
@@ -104,7 +112,7 @@ impl GroupConfigEdit {
     }
 
     pub(super) fn text_bytes(&self) -> usize {
-        let changes = self.changes.iter();
+        let changes = self.changes.iter().chain(&self.expected);
         let changes =
             changes.map(|(name, value)| name.len() + value.as_ref().map_or(0, String::len));
         self.group.as_str().len()
@@ -114,7 +122,7 @@ impl GroupConfigEdit {
 
     pub(super) fn check(&self) -> TextCheck {
         check_group(&self.group)?;
-        for (name, value) in &self.changes {
+        for (name, value) in self.changes.iter().chain(&self.expected) {
             check_config(name, value.as_deref().unwrap_or_default())?;
         }
         check_owners(self.editor.as_ref(), self.letter_owner.as_ref())

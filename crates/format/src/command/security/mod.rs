@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! change      1 Put entry           2 Remove key           3 RenewToken id text · expires zigzag
-//!             4 ConfigureGroup group text · list of (name text · option of value text) · owners
+//!             4 ConfigureGroup group text · list of (name text · option of value text) · expected values alike · owners
 //!             5 ChangeNamespace name text · id u128 · step
 //! entry       1 user text · mechanism u8 · credential      2 acl      3 entity · kind u8 · value f64 as u64
 //!             4 token      5 principal text · time zigzag      6 group text · list of (name text · value text) · owners

@@ -73,6 +73,9 @@ pub enum SecurityRefusal {
     /// A step of a namespace's deletion has come before its turn.
     #[error("the namespace is not empty: delete it again")]
     NamespaceInUse,
+    /// The configs of a group have other values than an edit expects.
+    #[error("the group's configs were changed concurrently")]
+    ConfigsDiffer,
 }
 
 wire_enum!(SecurityRefusal, "security refusal", {
@@ -83,6 +86,7 @@ wire_enum!(SecurityRefusal, "security refusal", {
     5 NameTaken,
     6 UnknownTopic,
     7 NamespaceInUse,
+    8 ConfigsDiffer,
 });
 
 impl SecurityTable {

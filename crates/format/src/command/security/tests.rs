@@ -81,6 +81,7 @@ fn group_edit() -> GroupConfigEdit {
     GroupConfigEdit {
         group: "workers".into(),
         changes: [("a".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)].into(),
+        expected: [("a".to_owned(), None)].into(),
         editor: Some(Principal::user("bob")),
         letter_owner: Some(owner),
     }

@@ -100,8 +100,17 @@ fn samples() -> Vec<Command> {
         transactions::alias_samples(),
         owned::samples(),
         streams_samples(),
+        expecting_samples(),
     ]
     .concat()
+}
+
+fn expecting_samples() -> Vec<Command> {
+    timed(vec![CommandBody::ChangeEntityConfigs(ChangeEntityConfigs {
+        entity: [(EntityKind::Broker, None)].into(),
+        changes: [("log.cleanup.policy".to_owned(), Some("compact,delete".to_owned()))].into(),
+        expected: [("log.cleanup.policy".to_owned(), Some("compact".to_owned()))].into(),
+    })])
 }
 
 fn streams_samples() -> Vec<Command> {
@@ -296,15 +305,14 @@ fn samples_to_level_11() -> Vec<Command> {
             group: GroupId::from("readers"),
             fence: GroupFence { epoch: GroupEpoch(4_000), sequence: 302 },
         }),
-        CommandBody::ChangeEntityConfigs(ChangeEntityConfigs {
-            entity: [(EntityKind::User, Some("alice".to_owned())), (EntityKind::ClientId, None)]
-                .into(),
-            changes: [
+        CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(
+            [(EntityKind::User, Some("alice".to_owned())), (EntityKind::ClientId, None)].into(),
+            [
                 ("consumer_byte_rate".to_owned(), None),
                 ("producer_byte_rate".to_owned(), Some("1000000".to_owned())),
             ]
             .into(),
-        }),
+        )),
         CommandBody::PutGroup(PutGroup {
             author: author(1, 5),
             group: GroupId::from("readers"),
@@ -312,10 +320,10 @@ fn samples_to_level_11() -> Vec<Command> {
             metadata: metadata(),
             fence,
         }),
-        CommandBody::ChangeEntityConfigs(ChangeEntityConfigs {
-            entity: [(EntityKind::Group, Some("readers".to_owned()))].into(),
-            changes: [("consumer.session.timeout.ms".to_owned(), Some("50000".to_owned()))].into(),
-        }),
+        CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(
+            [(EntityKind::Group, Some("readers".to_owned()))].into(),
+            [("consumer.session.timeout.ms".to_owned(), Some("50000".to_owned()))].into(),
+        )),
         CommandBody::ConfirmCondemned { before: until },
         CommandBody::ChangeTopicConfigs(ChangeTopicConfigs {
             topic: TopicId(0xa),

@@ -54,10 +54,10 @@ fn commit(group: usize, metadata: usize) -> CommandBody {
 
 /// A change of one config of a user, with these lengths of name, config and value.
 fn configure(user: usize, name: usize, value: usize) -> CommandBody {
-    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs {
-        entity: [(EntityKind::User, Some(text(user).to_string()))].into(),
-        changes: [(text(name).to_string(), Some(text(value).to_string()))].into(),
-    })
+    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(
+        [(EntityKind::User, Some(text(user).to_string()))].into(),
+        [(text(name).to_string(), Some(text(value).to_string()))].into(),
+    ))
 }
 
 fn put(change: impl FnOnce(&mut PutGroup, &mut GroupMember)) -> CommandBody {

@@ -21,17 +21,15 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::topic_configs::{DECOMPRESSED_MAX, POLICIES_FROM, TopicDefaults};
-use ottla_control_api::{
-    ClusterTopic, ControlPlane, InlineConfigs, MergeConfigs, ShareConfigs, ShareNumber,
-};
-use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
+use ottla_control_api::{ClusterTopic, InlineConfigs, MergeConfigs, ShareConfigs, ShareNumber};
+use ottla_format::command::{ConfigEntity, EntityConfigs, EntityKind};
 use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::{BrokerId, FeatureLevel};
 
 use self::config::{BrokerConfig, ConfigOrigin};
 pub(crate) use self::security::NodeProtections;
 pub(crate) use self::table::BROKER_CONFIGS;
-use super::entity::{change_entity, set_configs};
+use super::entity::set_configs;
 use super::share::check_session;
 use super::topic::has_level;
 use super::values::{
@@ -132,14 +130,12 @@ pub fn list_default(name: &str) -> Option<&'static str> {
     (config.value_type == LIST).then_some(default)
 }
 
-/// Changes configs of one broker, or of all with an empty name.
-pub async fn change(
+/// Checks a change of one broker, or of all with an empty name. Returns it in its stored form.
+pub async fn checked(
     context: &Context,
-    control: &dyn ControlPlane,
     name: &str,
     mut changes: ConfigChanges,
-    validate_only: bool,
-) -> Result<(), ServiceError> {
+) -> Result<ConfigChanges, ServiceError> {
     if !name.is_empty() && name.parse::<i32>().is_err() {
         let message = format!("Node id must be an integer, but it is: {name}");
         return Err(ServiceError::new(Kind::InvalidRequest, message));
@@ -178,13 +174,7 @@ pub async fn change(
     );
     check_session(ShareConfigs { own: None, of_brokers: Some(&set) })
         .map_err(|message| ServiceError::new(Kind::InvalidConfig, message))?;
-    if validate_only || changes.is_empty() {
-        return Ok(());
-    }
-    change_entity(context, control, ChangeEntityConfigs { entity: entity(name), changes }).await?;
-    // Otherwise the next look has it.
-    let _ = context.read_cluster_settings().await;
-    Ok(())
+    Ok(changes)
 }
 
 /// Refuses defaults of topic configs while a controller of an older version may lead: it would not heed them, and

@@ -100,10 +100,9 @@ impl World {
         self.pass(MOVE_MS)?;
         let entity = [(EntityKind::Broker, None)].into();
         let changes = [(ClusterTopic::EVENTS_ENABLE.to_owned(), Some("true".to_owned()))].into();
-        self.apply_at_leader(commands::change_entity_configs(ChangeEntityConfigs {
-            entity,
-            changes,
-        }))?;
+        self.apply_at_leader(commands::change_entity_configs(ChangeEntityConfigs::new(
+            entity, changes,
+        )))?;
         HAS_FAULT_BEGUN.store(true, Ordering::SeqCst);
         let mut expected = Vec::new();
         for fault in [Self::kill_leader, Self::kill_broker, Self::kill_leader] {

@@ -79,7 +79,7 @@ impl Model {
             return CommandReply::TopicConfigsChanged(false);
         };
         if change.expected.values().any(|expected| *expected != topic.timestamps) {
-            return CommandReply::TopicConfigsDiffer;
+            return CommandReply::ConfigsDiffer;
         }
         if let Some(value) = change.changes.get("message.timestamp.type") {
             topic.timestamps = value.clone();

@@ -297,7 +297,7 @@ impl Comparison {
                 let entity = [(EntityKind::User, (*user > 0).then(|| "u".repeat(*user)))].into();
                 let value = value.map(|length| "v".repeat(length));
                 let changes = [("n".repeat(*name), value)].into();
-                CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
+                CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes))
             }
             Operation::Security { changes, is_late } => command_of(&self.state, changes, *is_late),
             Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(JobId::MERGE, *merge)),

@@ -26,7 +26,7 @@ fn an_unused_id_expires() {
     let mut fixture = Fixture::with_transactions();
     let changes = [(TransactionConfigs::ID_EXPIRATION.to_owned(), Some("3000".to_owned()))].into();
     let entity = [(EntityKind::Broker, None)].into();
-    fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }));
+    fixture.apply(CommandBody::ChangeEntityConfigs(ChangeEntityConfigs::new(entity, changes)));
     let (idle, open) = (fixture.init("idle"), fixture.init("open"));
     fixture.add(open, &[FIRST], None).unwrap();
     fixture.wait(2_999);
