@@ -80,6 +80,18 @@ impl SubjectName {
         self.name.is_empty()
     }
 
+    /// Whether it is `<topic>-key` or `<topic>-value` of any topic.
+    pub(crate) fn is_of_a_topic(&self) -> bool {
+        matches!(self.name.rsplit_once('-'), Some((_, "key" | "value")))
+    }
+
+    /// The record name in a subject `<topic>-<record name>` of the default context.
+    pub(crate) fn record_name_in(&self, topic: &str) -> Option<&str> {
+        let name = self.name.strip_prefix(topic)?.strip_prefix('-')?;
+        // "orders-eu-value" belongs to the topic "orders-eu", whatever the title of its schema.
+        (self.context.is_empty() && !self.is_of_a_topic()).then_some(name)
+    }
+
     /// The context of this subject.
     pub(crate) fn parent(&self) -> Self {
         Self::stored(&self.context, "")

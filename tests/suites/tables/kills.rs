@@ -6,7 +6,7 @@ use anyhow::Result;
 use ottla_env::delay;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
-use ottla_tests::wait::SOON;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, short_or, topic};
 use rdkafka::producer::Producer;
 use serde_json::json;
@@ -115,11 +115,25 @@ async fn the_table_of_a_mirror_waits_for_the_schemas_that_its_link_copies() -> R
     assert!(!mirror.ask("topic describe bare.orders").await?.contains("ottla.iceberg.mode"));
     assert!(mirror.ask("topic describe east.orders").await?.contains("ottla.iceberg.mode"));
 
+    register(&source, "orders-value", "tax", "long").await?;
+    let wait = Wait::new("the third schema", SOON);
+    let third = "/subjects/:.east:east.orders-value/versions/3";
+    while mirror.registry().get(third).await?.json(200).is_err() {
+        wait.pause().await?;
+    }
+
     // Producers still get the copied ids after the switch.
     mirror.ask("link promote east --yes").await?;
     mirror.ask("topic alter east.orders --set ottla.schema.validation=full").await?;
     traffic::write(&mirror.bootstrap(), "east.orders", 0, &values.map(str::to_owned))?;
     until_table(&mirror, "east.orders", |report| report["rows"] == 4).await?;
+
+    // Both contexts have the id 3 for this topic, and only the schema under the record's name fits.
+    register(&mirror, "other-value", "height", "double").await?;
+    assert_eq!(register(&mirror, "east.orders-Order", "weight", "double").await?["id"], 3);
+    let weight = "\0\0\0\0\x03\0\0\0\0\0\0\0\0";
+    traffic::write(&mirror.bootstrap(), "east.orders", 0, &[weight, values[1]].map(str::to_owned))?;
+    until_table(&mirror, "east.orders", |report| report["rows"] == 6).await?;
     drop((source, mirror));
     scratch.done();
     Ok(())

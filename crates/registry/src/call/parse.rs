@@ -117,7 +117,7 @@ impl RegistryCall<'_> {
 pub enum IdContext<'a> {
     /// This one; empty for the default context.
     Fixed(&'a str),
-    /// The default context, unless only the link's has the id under the topic's subject. Deserializers decide alike.
+    /// The context that has the id under the subject nearest to the topic. In a tie, the default one.
     FormerMirror {
         /// The name of the topic.
         topic: &'a str,
@@ -136,11 +136,34 @@ impl IdContext<'_> {
         match self {
             Self::Fixed(name) => place(name),
             Self::FormerMirror { topic, of_link } => {
-                let subject = RecordPart::Value.subject(topic);
                 let uses = transaction.uses(&[place("")?, place(of_link)?]).await?;
-                let first = uses.iter().flatten().find(|used| used.subject.name() == subject);
-                first.map_or_else(|| place(""), |used| Ok(used.schema()))
+                let distance = |used: &&StoredVersion| SubjectDistance::of(&used.subject, topic);
+                let nearest = uses.iter().flatten().min_by_key(distance);
+                nearest.map_or_else(|| place(""), |used| Ok(used.schema()))
             }
+        }
+    }
+}
+
+/// The relation of a subject to the values of a topic, the nearest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SubjectDistance {
+    /// `<topic>-value` or `<topic>-<record name>`.
+    OfTheTopic,
+    /// Such as a record's name, whose records can be in any topic.
+    OfAnyTopic,
+    OfOtherRecords,
+}
+
+impl SubjectDistance {
+    fn of(subject: &SubjectName, topic: &str) -> Self {
+        let is_of_values = subject.name() == RecordPart::Value.subject(topic);
+        if is_of_values || subject.record_name_in(topic).is_some() {
+            Self::OfTheTopic
+        } else if subject.is_of_a_topic() {
+            Self::OfOtherRecords
+        } else {
+            Self::OfAnyTopic
         }
     }
 }

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use crate::call::RegistryCall;
 use crate::error::{RegistryErrorKind, RegistryResult};
 use crate::subject::SubjectName;
-use crate::version::{FoundSchema, SchemaUse, Visibility};
+use crate::version::{FoundSchema, Visibility};
 
 /// A schema that keys or values name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -143,7 +143,8 @@ impl PermitLookUp<'_> {
         let live = current.as_ref().unwrap_or(&found.uses).iter().filter(|used| !used.is_deleted);
         permit.covers_all_records = live.clone().any(|used| used.subject == *subject);
         if !permit.covers_all_records {
-            permit.record_names = live.filter_map(|used| self.record_name(used)).collect();
+            let names = live.filter_map(|used| used.subject.record_name_in(own_name(self.topic)));
+            permit.record_names = names.map(str::to_owned).collect();
         }
         let is_full = self.topic.settings.schema_validation == SchemaValidation::Full;
         if permit.covers_all_records && is_full || !permit.record_names.is_empty() {
@@ -166,13 +167,5 @@ impl PermitLookUp<'_> {
             }
         }
         self.call.by_key(key, Some(&context)).await
-    }
-
-    /// The record name in a subject `<topic>-<record name>`.
-    fn record_name(&self, used: &SchemaUse) -> Option<String> {
-        let name = used.subject.name().strip_prefix(own_name(self.topic))?.strip_prefix('-')?;
-        // "orders-eu-value" belongs to the topic "orders-eu", whatever the title of its schema.
-        let is_of_a_topic = matches!(name.rsplit('-').next(), Some("key" | "value"));
-        (used.subject.context().is_empty() && !is_of_a_topic).then(|| name.to_owned())
     }
 }
