@@ -39,6 +39,8 @@ const FETCH_BYTES: i32 = 8 * 1024 * 1024;
 const NOT_LEADER: i16 = 6;
 /// A broker sends clients away for two seconds, when another one has begun to serve their partitions.
 const SENT_AWAY_PAUSE: Duration = Duration::from_millis(200);
+/// A broker whose other readers hold the memory for blocks this long responds without records. Clients ask again.
+const BLOCKS_WAIT: Duration = Duration::from_secs(5);
 /// `timeout_ms` of produce requests.
 pub const PRODUCE_TIMEOUT_MS: i32 = 10_000;
 /// `timeout_ms` of requests that create or delete.
@@ -364,6 +366,7 @@ pub async fn read_from(
     let mut offset = start;
     let begin = Instant::now();
     while offset < content.end {
+        let asked = Instant::now();
         let response =
             client.call(version::FETCH, &fetch_request(topic, partition, offset)).await?;
         ensure!(response.error_code == 0, "fetch: error {}", response.error_code);
@@ -382,7 +385,15 @@ pub async fn read_from(
             part.error_code
         );
         let mut bytes = whole_batches(part.records.clone().unwrap_or_default());
-        ensure!(!bytes.is_empty(), "fetch {topic}-{partition}@{offset}: nothing below the log end");
+        let waited = asked.elapsed();
+        if bytes.is_empty() && waited >= BLOCKS_WAIT && begin.elapsed() < 5 * SOON {
+            eprintln!("TEMP empty fetch after {waited:?}, high watermark {}", part.high_watermark);
+            continue;
+        }
+        ensure!(
+            !bytes.is_empty(),
+            "fetch {topic}-{partition}@{offset}: nothing below the log end, after {waited:?}"
+        );
         content.bytes.extend_from_slice(&bytes);
         // Key compaction can remove the last records of a batch.
         let (last, _) = ottla_wire::batch::walk(&bytes).last().context("no batch")??;
