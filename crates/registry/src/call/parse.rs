@@ -149,21 +149,21 @@ impl IdContext<'_> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum SubjectDistance {
     /// `<topic>-value` or `<topic>-<record name>`.
-    OfTheTopic,
+    SameTopic,
     /// Such as a record's name, whose records can be in any topic.
-    OfAnyTopic,
-    OfOtherRecords,
+    NoTopic,
+    OtherRecords,
 }
 
 impl SubjectDistance {
     fn of(subject: &SubjectName, topic: &str) -> Self {
         let is_of_values = subject.name() == RecordPart::Value.subject(topic);
         if is_of_values || subject.record_name_in(topic).is_some() {
-            Self::OfTheTopic
+            Self::SameTopic
         } else if subject.is_of_a_topic() {
-            Self::OfOtherRecords
+            Self::OtherRecords
         } else {
-            Self::OfAnyTopic
+            Self::NoTopic
         }
     }
 }
