@@ -387,7 +387,6 @@ pub async fn read_from(
         let mut bytes = whole_batches(part.records.clone().unwrap_or_default());
         let waited = asked.elapsed();
         if bytes.is_empty() && waited >= BLOCKS_WAIT && begin.elapsed() < 5 * SOON {
-            eprintln!("TEMP empty fetch after {waited:?}, high watermark {}", part.high_watermark);
             continue;
         }
         ensure!(
