@@ -14,6 +14,8 @@ use super::resource::{ResourceHead, ResourceList, ResourcePlace, escaped};
 
 /// In a filter: every value.
 const ANY: &str = "ANY";
+/// In a search: the same as no value.
+const EMPTY: &str = "";
 /// In a filter: the patterns that apply to a name.
 const MATCH: &str = "MATCH";
 
@@ -71,22 +73,22 @@ struct AclBatch<T> {
 #[derive(Deserialize, JsonSchema)]
 struct AclSearchQuery {
     /// The type of the resource.
-    #[schemars(extend("enum" = words!(ResourceType, ANY)))]
+    #[schemars(extend("enum" = words!(ResourceType, ANY, EMPTY)))]
     resource_type: Option<String>,
     /// The name of the resource.
     resource_name: Option<String>,
     /// `MATCH` finds all patterns that apply to the name.
-    #[schemars(extend("enum" = words!(PatternType, ANY, MATCH)))]
+    #[schemars(extend("enum" = words!(PatternType, ANY, MATCH, EMPTY)))]
     pattern_type: Option<String>,
     /// Such as `User:alice`.
     principal: Option<String>,
     /// An address, or `*`.
     host: Option<String>,
     /// The operation.
-    #[schemars(extend("enum" = words!(AclOperation, ANY)))]
+    #[schemars(extend("enum" = words!(AclOperation, ANY, EMPTY)))]
     operation: Option<String>,
     /// The permission.
-    #[schemars(extend("enum" = words!(AclPermission, ANY)))]
+    #[schemars(extend("enum" = words!(AclPermission, ANY, EMPTY)))]
     permission: Option<String>,
 }
 
