@@ -10,13 +10,14 @@ use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _, retry};
-use ottla_format::command::{ChangeEntityConfigs, ChangeTopicConfigs, ConfigEntity};
+use ottla_format::command::ChangeTopicConfigs;
 use ottla_groups::configs::{STREAMS_RACK_AWARE_TAGS, StoredConfigs};
-use ottla_model::{AclResource, ResourceType, TopicName};
+use ottla_model::{ResourceType, TopicName};
 use tokio::time::Instant;
 
 use super::aliases::configs_under_name;
 use super::change_turns::ChangeTurns;
+use super::entity_configs::NamedEntity;
 use super::group_configs::{group_of, shown_configs};
 use super::namespaces::is_shown_in_namespaces;
 use super::repeated::repeated;
@@ -24,13 +25,13 @@ use super::resolver::{AclOperation, Resolver, check_changeable};
 use super::topics::wait_for;
 use super::{Access, Caller, Service, TopicKey};
 use crate::configs::edits::{self, ConfigEdit};
-use crate::configs::entity::{EditOutcome, EntityChange};
+use crate::configs::entity::EntityChange;
 use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
+use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
-use crate::{limits, pushed_metrics};
 
 /// A kind of resource, by Kafka's number. One without configs fails its part of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -151,49 +152,6 @@ impl ConfigReader<'_> {
                 Ok(configs)
             }
             NamedEntity::ClientMetrics(name) => client_metrics::describe(&set()?.entities, name),
-        }
-    }
-}
-
-/// A resource other than a topic or a group.
-enum NamedEntity<'a> {
-    Broker(&'a str),
-    ClientMetrics(&'a str),
-}
-
-impl<'a> NamedEntity<'a> {
-    fn of(ConfigResource { kind, name }: ConfigResource<'a>) -> Result<Self, ServiceError> {
-        match kind {
-            ResourceKind::BROKER => Ok(Self::Broker(name)),
-            ResourceKind::CLIENT_METRICS => Ok(Self::ClientMetrics(name)),
-            ResourceKind(other) => Err(unknown_resource(other)),
-        }
-    }
-
-    fn stored(&self) -> ConfigEntity {
-        match self {
-            Self::Broker(name) => broker::entity(name),
-            Self::ClientMetrics(name) => pushed_metrics::entity(name),
-        }
-    }
-
-    fn audit(&self, access: Access<'_>, action: &'static str) -> AuditEntry {
-        let of_cluster = || access.audit(action, ResourceType::Cluster, AclResource::CLUSTER_NAME);
-        match self {
-            Self::Broker("") => of_cluster().with("broker", "all"),
-            Self::Broker(name) => of_cluster().with("broker", name),
-            Self::ClientMetrics(name) => of_cluster().with("client_metrics", name),
-        }
-    }
-
-    async fn checked(
-        &self,
-        context: &Context,
-        changes: ConfigChanges,
-    ) -> Result<ConfigChanges, ServiceError> {
-        match self {
-            Self::Broker(name) => broker::checked(context, name, changes).await,
-            Self::ClientMetrics(name) => client_metrics::checked(context, name, changes).await,
         }
     }
 }
@@ -330,60 +288,6 @@ impl Service {
         results
     }
 
-    /// Changes configs that the caller may change, of a resource other than a topic. `compute` makes the change from
-    /// the configs that are set, and does so again when another change has come first.
-    async fn alter_entity(
-        &self,
-        caller: &Caller,
-        action: &'static str,
-        resource: ConfigResource<'_>,
-        validate_only: bool,
-        compute: impl Fn(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
-    ) -> Result<(), ServiceError> {
-        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-        while Instant::now() < deadline {
-            let outcome = if resource.kind == ResourceKind::GROUP {
-                let id = group_of(&self.access(caller).scope(), resource.name)?;
-                self.alter_group(caller, action, id, validate_only, &compute).await?
-            } else {
-                let named = NamedEntity::of(resource)?;
-                self.alter_named(caller, action, named, validate_only, &compute).await?
-            };
-            if outcome == EditOutcome::Done {
-                return Ok(());
-            }
-        }
-        Err(Kind::TimedOut.into())
-    }
-
-    async fn alter_named(
-        &self,
-        caller: &Caller,
-        action: &'static str,
-        named: NamedEntity<'_>,
-        validate_only: bool,
-        compute: impl FnOnce(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
-    ) -> Result<EditOutcome, ServiceError> {
-        let context = &*self.context;
-        let entity = named.stored();
-        let before = entity::set_configs(context).await?.remove(&entity).unwrap_or_default();
-        let EntityChange { changes, expected } = compute(&before)?;
-        // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
-        let checked = named.checked(context, changes.clone()).await?;
-        if validate_only {
-            return Ok(EditOutcome::Done);
-        }
-        let entry = with_changes(named.audit(self.access(caller), action), &before, &changes);
-        let outcome = if checked.is_empty() {
-            Ok(EditOutcome::Done)
-        } else {
-            let command = ChangeEntityConfigs { entity, changes: checked, expected };
-            entity::change_entity(context, &self.control_for(caller), command).await
-        };
-        EditOutcome::audit(&outcome, entry);
-        outcome
-    }
-
     /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the checked change
     /// from the present configs, and does so again when another broker has changed them meanwhile. `action` names the
     /// change in the audit log, unless it is a part of another one.
@@ -498,12 +402,4 @@ async fn wait_until_shown(
 
 fn is_changed(topic: &TopicInfo, changes: &ConfigChanges) -> bool {
     changes.iter().all(|(name, value)| topic.configs.get(name) == value.as_ref())
-}
-
-/// A request names something that has no configs here.
-fn unknown_resource(kind: i8) -> ServiceError {
-    let message = format!(
-        "resource type {kind}: only topics (2), brokers (4), client metrics (16) and groups (32) have configs"
-    );
-    ServiceError::new(Kind::InvalidRequest, message)
 }

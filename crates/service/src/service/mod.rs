@@ -25,7 +25,7 @@
 //! | `produce`, `fetch` | records |
 //! | `offsets` | offsets of partitions; the deletion of records |
 //! | `topics` | creates, grows, deletes and describes topics |
-//! | `configs`, `group_configs` | describes and alters configs |
+//! | `configs`, `entity_configs`, `group_configs` | describes and alters configs |
 //! | `cluster` | the quorum, brokers and features |
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
 //! | `metering` | the quotas of callers without a connection; work whose cost a caller chooses |
@@ -67,6 +67,7 @@ mod confirmation;
 mod cuts;
 mod diagnosis;
 mod documents;
+mod entity_configs;
 mod fetch;
 mod forwarding;
 mod group_configs;
