@@ -81,6 +81,8 @@ impl Worker {
         let producer: ThreadedProducer<DefaultProducerContext> = client_config(&self.bootstrap)
             .set("transactional.id", &id)
             .set("transaction.timeout.ms", TIMEOUT.as_millis().to_string())
+            // Without it, `send_offsets_to_transaction` can hang until a broker closes an idle connection.
+            .set("connections.max.idle.ms", "3000")
             .create()?;
         producer.init_transactions(TIMEOUT)?;
         let mut offsets = TopicPartitionList::new();
