@@ -136,3 +136,8 @@ fn a_source_has_exactly_the_records_up_to_its_position() {
 fn one_result_of_each_stage_counts_and_no_task_is_early() {
     assert_rules_hold(Subject::Pipelines);
 }
+
+#[test]
+fn simultaneous_edits_of_a_list_keep_each_word() {
+    assert_rules_hold(Subject::ListEdits);
+}

@@ -24,6 +24,7 @@ mod inline;
 mod jobs;
 mod late_requests;
 mod links;
+mod list_edits;
 mod merges;
 mod namespaces;
 mod observer;
@@ -118,6 +119,8 @@ pub enum Subject {
     Pipelines,
     /// Ordered appends.
     Appends,
+    /// Simultaneous edits of a list config.
+    ListEdits,
 }
 
 struct Scenario {
@@ -129,7 +132,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 27] = [
+    const ALL: [Self; 28] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -157,6 +160,7 @@ impl Subject {
         Self::Classes,
         Self::Pipelines,
         Self::Appends,
+        Self::ListEdits,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -188,6 +192,7 @@ impl Subject {
             Self::Classes => classes::SCENARIOS,
             Self::Pipelines => pipelines::SCENARIOS,
             Self::Appends => appends::SCENARIOS,
+            Self::ListEdits => list_edits::SCENARIOS,
         }
     }
 }

@@ -16,7 +16,8 @@ use ottla_control_api::{
     QueryResult,
 };
 use ottla_format::command::{
-    CommandBody, CommandReply, DocumentChange, JobUpdate, ObjectOutcome, SecurityChange,
+    ChangeEntityConfigs, CommandBody, CommandReply, DocumentChange, JobUpdate, ObjectOutcome,
+    SecurityChange,
 };
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
@@ -158,6 +159,8 @@ pub enum RuleDefect {
     OwnClockTrusted,
     /// Documents are written although those that were read have changed.
     ConditionsIgnored,
+    /// A list config is written although it has changed since it was read.
+    ExpectedConfigsIgnored,
     /// The registry does not hear that the end of the log was given up.
     LossesNotShown,
     /// The append of a link's stale worker is placed at the present end, under the present lease.
@@ -281,6 +284,10 @@ impl ControlPlane for BrokenRule {
             (RuleDefect::ConditionsIgnored, CommandBody::ChangeDocuments(change)) => {
                 let change = DocumentChange { conditions: Vec::new(), ..change.clone() };
                 self.inner.propose(CommandBody::ChangeDocuments(change))
+            }
+            (RuleDefect::ExpectedConfigsIgnored, CommandBody::ChangeEntityConfigs(change)) => {
+                let blind = ChangeEntityConfigs::new(change.entity.clone(), change.changes.clone());
+                self.inner.propose(CommandBody::ChangeEntityConfigs(blind))
             }
             (RuleDefect::CheckpointEmptied, CommandBody::ReportJob(report)) => {
                 let mut report = report.clone();
