@@ -10,7 +10,7 @@ use super::chores::{self, CHORES, ChoreMemory, ChoreShift, ChoreSite, SoakChore}
 use super::cluster::{BROKERS, SOURCE, SURVIVORS, SoakCluster};
 use super::faults::{SoakFault, is_stormy};
 use super::journal::SoakJournal;
-use super::samples::SoakSample;
+use super::samples::{SoakSample, SurvivorTasks};
 use super::{HOUR_MS, MINUTE_MS, counters};
 use crate::nodes::lock;
 use crate::nodes::trace::Trace;
@@ -21,6 +21,9 @@ const FAILED_TURNS_MAX: u64 = 6;
 
 /// The Raft entries about which the checker keeps notes: more than any controller is behind.
 const CHECKED_ENTRIES: u64 = 20_000;
+
+/// The minute of each hour from which tasks are counted. The fault and the recovery from it are over by then.
+const COUNTED_FROM_MINUTE: u64 = 50;
 
 const WEEK_HOURS: u64 = 7 * 24;
 
@@ -76,8 +79,8 @@ impl SoakRun {
         let mut day_began = real_seconds();
         for hour in 0..self.plan.hours {
             self.journal.begin_hour(hour);
-            self.run_hour(hour);
-            let samples = self.check_and_measure()?;
+            let tasks = self.run_hour(hour);
+            let samples = self.check_and_measure(tasks)?;
             self.journal.add_samples(&samples);
             if (hour + 1).is_multiple_of(24) {
                 let now = real_seconds();
@@ -98,7 +101,7 @@ impl SoakRun {
     }
 
     /// A chore begins in each of the first minutes, and the fault among them.
-    fn run_hour(&mut self, hour: u64) {
+    fn run_hour(&mut self, hour: u64) -> SurvivorTasks {
         let began_ms = self.cluster.now_ms;
         if !is_stormy(hour) {
             self.cluster.return_leadership();
@@ -116,13 +119,15 @@ impl SoakRun {
         let fault = SoakFault::draw(&self.random, hour);
         self.journal.count_fault(&format!("{fault:?}"));
         self.cluster.suffer(fault, &self.random, hour);
-        self.cluster.run_to(began_ms + HOUR_MS / self.plan.pace);
+        self.cluster.run_to(began_ms + COUNTED_FROM_MINUTE * MINUTE_MS / self.plan.pace);
+        let tasks = self.cluster.run_counting_tasks(began_ms + HOUR_MS / self.plan.pace);
         for chore in CHORES {
             self.journal.check_progress(chore.name, FAILED_TURNS_MAX * chore.every_hours);
         }
         for topic in chores::STEADY_TOPICS {
             self.journal.check_progress(topic, FAILED_TURNS_MAX);
         }
+        tasks
     }
 
     /// The surviving broker has every second turn of a chore.
@@ -138,13 +143,13 @@ impl SoakRun {
         }
     }
 
-    fn check_and_measure(&mut self) -> Result<Vec<SoakSample>, Violation> {
+    fn check_and_measure(&mut self, tasks: SurvivorTasks) -> Result<Vec<SoakSample>, Violation> {
         let state = self.cluster.state().ok_or("no controller runs")?;
         if let Err(violation) = self.check_state(&state) {
             self.journal.report("state", violation);
         }
         self.cluster.raft.forget_before(state.applied().0.saturating_sub(CHECKED_ENTRIES));
-        let samples = self.cluster.samples(&state);
+        let samples = self.cluster.samples(&state, tasks);
         self.previous = Some(state);
         Ok(samples)
     }

@@ -24,6 +24,9 @@ const SIZE_GAUGES: [(&str, SeriesUnit); 4] = [
 /// The gauges of the real process, which has all machines and the checkers.
 const PROCESS_GAUGES: &str = "process_";
 
+/// The number of tasks of each survivor.
+pub type SurvivorTasks = [usize; SURVIVORS.len()];
+
 /// The size of one thing.
 pub struct SoakSample {
     pub name: String,
@@ -68,7 +71,20 @@ fn of_bucket(bucket: &Bucket) -> Vec<SoakSample> {
 }
 
 impl SoakCluster {
-    pub fn samples(&self, state: &State) -> Vec<SoakSample> {
+    /// Runs to a time, and returns the fewest tasks that each survivor had until then. A single count would include
+    /// the tasks of requests in flight.
+    pub fn run_counting_tasks(&mut self, end_ms: u64) -> SurvivorTasks {
+        let mut fewest = SURVIVORS.map(|position| self.servers[position].tasks());
+        while self.now_ms < end_ms {
+            self.run_to(self.now_ms + 1);
+            for (tasks, position) in fewest.iter_mut().zip(SURVIVORS) {
+                *tasks = self.servers[position].tasks().min(*tasks);
+            }
+        }
+        fewest
+    }
+
+    pub fn samples(&self, state: &State, tasks: SurvivorTasks) -> Vec<SoakSample> {
         let mut samples = of_state(state);
         samples.extend(of_bucket(&lock(&self.bucket)));
         let objects = state.known_objects(None, usize::MAX);
@@ -77,8 +93,8 @@ impl SoakCluster {
             (format!("objects of the class {class:?}"), object.size as usize)
         });
         samples.extend(totals(levels));
-        for (position, role) in SURVIVORS.into_iter().zip(["controller", "broker"]) {
-            let own = self.samples_of_node(position).into_iter();
+        for (survivor, role) in ["controller", "broker"].into_iter().enumerate() {
+            let own = self.samples_of_node(SURVIVORS[survivor], tasks[survivor]).into_iter();
             samples.extend(
                 own.map(|sample| SoakSample { name: format!("{role}: {}", sample.name), ..sample }),
             );
@@ -86,11 +102,11 @@ impl SoakCluster {
         samples
     }
 
-    fn samples_of_node(&self, position: usize) -> Vec<SoakSample> {
+    fn samples_of_node(&self, position: usize, tasks: usize) -> Vec<SoakSample> {
         let server = &self.servers[position];
         let mut samples = vec![
             SoakSample::new("heap", SeriesUnit::Bytes, live_bytes(heap_of(position))),
-            SoakSample::new("tasks", SeriesUnit::Count, server.tasks() as u64),
+            SoakSample::new("tasks", SeriesUnit::Count, tasks as u64),
         ];
         if let Some(node) = server.controller() {
             let progress = node.controller().progress();
