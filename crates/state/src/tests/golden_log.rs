@@ -133,6 +133,7 @@ fn the_golden_log_reaches_the_recorded_digests() {
     write("log_v15_documents.bin", super::documents::documents_log);
     write("log_v15_owned.bin", super::transactions::owned_log);
     write("log_v15_mirrors.bin", super::mirrors::mirrors_log);
+    write("log_v15_expected_configs.bin", super::security::expected_configs_log);
     write("log_v15_jobs.bin", super::jobs::stored_jobs_log);
     write("log_v15_namespaces_and_events.bin", super::events::tenant_log);
     write("log_v12_transactions.bin", super::transactions::random_log);

@@ -9,7 +9,7 @@ use ottla_format::command::*;
 use ottla_model::*;
 use proptest::prelude::*;
 
-use super::fixture::CLUSTER;
+use super::fixture::{CLUSTER, Fixture};
 use crate::State;
 use crate::limits::SECURITY_PIECE_ENTRIES_MAX;
 use crate::semantics::{
@@ -283,15 +283,15 @@ fn the_raise_to_level_15_moves_the_configs_of_groups_out_of_the_shared_record() 
     restored.check().unwrap();
 }
 
-#[test]
-fn a_change_of_configs_that_expects_other_values_changes_nothing() {
-    let mut state = at_level(15);
+/// Edits of lists, some of which expect other values than the present ones.
+pub(super) fn expected_configs_log() -> Vec<Command> {
+    let mut fixture = Fixture::at_level(15);
     let values = |value: Option<&str>| [("list".to_owned(), value.map(str::to_owned))].into();
     for entity in [(EntityKind::Broker, None), (EntityKind::Group, Some("g".to_owned()))] {
         let mut change = |expected, value| {
             let mut change = ChangeEntityConfigs::new([entity.clone()].into(), values(value));
             change.expected = values(expected);
-            apply(&mut state, 0, CommandBody::ChangeEntityConfigs(change))
+            fixture.apply(CommandBody::ChangeEntityConfigs(change))
         };
         assert_eq!(change(None, Some("a")), CommandReply::Done);
         assert_eq!(change(None, Some("b")), CommandReply::ConfigsDiffer);
@@ -307,9 +307,15 @@ fn a_change_of_configs_that_expects_other_values_changes_nothing() {
         };
         SecurityChange::ConfigureGroup(edit.into())
     };
-    let reply = apply(&mut state, 0, CommandBody::ChangeSecurity(vec![edit("a"), edit("a,b")]));
+    let reply = fixture.apply(CommandBody::ChangeSecurity(vec![edit("a"), edit("a,b")]));
     let results = vec![Err(SecurityRefusal::ConfigsDiffer), Ok(true)];
     assert_eq!(reply, CommandReply::SecurityChanged(results));
+    fixture.log
+}
+
+#[test]
+fn a_change_of_configs_that_expects_other_values_changes_nothing() {
+    assert!(!expected_configs_log().is_empty());
 }
 
 #[test]
