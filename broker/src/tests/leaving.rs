@@ -139,6 +139,25 @@ async fn a_part_of_a_request_is_refused_only_to_a_library_that_resends_that_part
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_late_batch_that_java_has_renumbered_gets_a_retriable_error() {
+    let _network = TestNetwork::default().enter();
+    let world = with_topic(World::start().await).await;
+    let fenced = Kafka::InvalidProducerEpoch.code();
+    for (producer, name, expected) in [(7_i64, "apache-kafka-java", MOVED), (8, "kgo", fenced)] {
+        let mut client = library(&world, name).await;
+        for (epoch, sequence, code) in [(1_i16, 0_i32, 0), (0, 2, expected), (1, 1, 0)] {
+            let batch = batch_with(&["v"], NOW.0, |bytes| {
+                bytes[43..51].copy_from_slice(&producer.to_be_bytes());
+                bytes[51..53].copy_from_slice(&epoch.to_be_bytes());
+                bytes[53..57].copy_from_slice(&sequence.to_be_bytes());
+            });
+            let response = client.call(11, &to_all(-1, &batch)).await;
+            assert_eq!(codes(&response), [code; 16], "{name} in epoch {epoch}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_a_join_a_producer_that_would_not_refresh_its_metadata_gets_no_hint() {
     let _network = TestNetwork::default().enter();
     for (name, hinted) in [("apache-kafka-java", 2), ("librdkafka", -1), ("kgo", -1)] {

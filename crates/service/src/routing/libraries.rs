@@ -152,6 +152,15 @@ pub fn gains_from_spare_ids(software: &Software) -> bool {
     may_drop_brokers(software)
 }
 
+/// Whether an idempotent producer may raise its epoch while batches of the old one are in flight.
+///
+/// Java has batches of a moved partition in flight at two brokers. If the refusal of an early batch as out of order
+/// arrives behind its predecessor's acknowledgement, Java renumbers all of them in a new epoch. It resends such a batch
+/// after a retriable error, but fails its records after INVALID_PRODUCER_EPOCH.
+pub(crate) fn renumbers_batches_in_flight(software: &Software) -> bool {
+    Library::of(software) == Library::Java
+}
+
 /// The settings with which a producer has enough bytes in flight for objects.
 pub(crate) fn object_settings(software: &Software) -> &'static str {
     match Library::of(software) {

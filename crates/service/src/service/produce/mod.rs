@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_control_api::topic_configs::WriteClass;
 use ottla_env::net::PeerClose;
-use ottla_format::command::BatchOutcome;
+use ottla_format::command::{BatchOutcome, BatchRefusal};
 use ottla_model::{Offset, PartitionId, ProducerId, ResourceType, TimestampMs};
 use ottla_storage::budget::{BudgetError, Reservation};
 use ottla_storage::view::View;
@@ -38,7 +38,9 @@ use super::traffic::TrafficMeter;
 use super::{AclOperation, Caller, ClientChannel, ClientTopic, PartitionsOf, Service, TopicKey};
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
-use crate::routing::libraries::{FollowedRefusals, gains_from_spare_ids};
+use crate::routing::libraries::{
+    FollowedRefusals, gains_from_spare_ids, renumbers_batches_in_flight,
+};
 use crate::routing::producer_window::SharedWindow;
 use crate::routing::route::LeaderEndpoint;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
@@ -130,6 +132,26 @@ struct AppendedBatch {
     partition: PartitionId,
     /// The number of its offsets.
     offsets: i64,
+    /// Whether an old epoch means that its producer has renumbered it, and waits for a reason to send it again.
+    may_be_renumbered: bool,
+}
+
+impl AppendedBatch {
+    fn of(append: &AppendBatch, producer_renumbers: bool) -> Self {
+        Self {
+            partition: append.partition,
+            offsets: i64::from(append.batch.last_offset_delta()) + 1,
+            may_be_renumbered: producer_renumbers && append.transaction.is_none(),
+        }
+    }
+
+    /// The refusal for its producer. In Kafka, a renumbered batch would meet a broker that no longer leads.
+    fn refusal(&self, refusal: BatchRefusal, named_by: NamedBy) -> Kind {
+        match refusal {
+            BatchRefusal::StaleProducerEpoch if self.may_be_renumbered => Kind::WrongBroker,
+            _ => Kind::of_batch_refusal(refusal, named_by),
+        }
+    }
 }
 
 /// Counts a request of a channel as pending until it is dropped.
@@ -191,12 +213,12 @@ impl Service {
             let named: BTreeSet<_> = hints.map(|hint| hint.broker).collect();
             departures.route.endpoints(|broker| named.contains(&broker))
         });
+        let renumbers = renumbers_batches_in_flight(&caller.software);
         let mut batches = Vec::new();
         let topics = checked.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|(index, checked)| {
                 let appended = checked.map(|batch| {
-                    let offsets = i64::from(batch.batch.last_offset_delta()) + 1;
-                    let appended = AppendedBatch { partition: batch.partition, offsets };
+                    let appended = AppendedBatch::of(&batch, renumbers);
                     batches.push(batch);
                     appended
                 });
@@ -374,7 +396,7 @@ impl PendingProduce {
                 let result = appended.and_then(|appended| {
                     // A broker that is cut off has none.
                     let outcome = outcomes.next().unwrap_or(Err(AppendError::OutcomeUnknown));
-                    let stored = stored(outcome, topic.topic)?;
+                    let stored = stored(outcome, &appended, topic.topic)?;
                     // No fetch shows an older log start after this response (I-FWD), and the next
                     // one finds the records.
                     let end = stored.base_offset.plus(appended.offsets);
@@ -389,13 +411,17 @@ impl PendingProduce {
     }
 }
 
-fn stored(outcome: AppendResult, named_by: NamedBy) -> Result<AcknowledgedBatch, ServiceError> {
+fn stored(
+    outcome: AppendResult,
+    batch: &AppendedBatch,
+    named_by: NamedBy,
+) -> Result<AcknowledgedBatch, ServiceError> {
     match outcome {
         Ok(
             BatchOutcome::Appended { base_offset, append_time, log_start }
             | BatchOutcome::Duplicate { base_offset, append_time, log_start },
         ) => Ok(AcknowledgedBatch { base_offset, append_time, log_start }),
-        Ok(BatchOutcome::Refused(refusal)) => Err(Kind::of_batch_refusal(refusal, named_by).into()),
+        Ok(BatchOutcome::Refused(refusal)) => Err(batch.refusal(refusal, named_by).into()),
         Err(error) => Err(error.into()),
     }
 }
