@@ -36,6 +36,7 @@ mod revocation;
 mod service;
 mod share;
 mod sharing;
+mod stale_changes;
 mod streams;
 mod text;
 mod tls;

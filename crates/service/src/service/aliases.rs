@@ -9,6 +9,7 @@ use ottla_control_api::security::{
     AliasEntry, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecurityRefusal,
 };
 use ottla_model::{ClientName, NamespaceName, ResourceType, TopicId, TopicName};
+use tokio::time::Instant;
 
 use super::namespaces::namespace_named;
 use super::resolver::{Resolver, is_internal};
@@ -17,6 +18,7 @@ use super::{
     ServiceErrorKind as Kind, TopicKey, random_uuid,
 };
 use crate::configs::values::{SOURCE_DEFAULT, STRING};
+use crate::limits::CHANGE_WAIT_MAX;
 
 /// The beginning of the names of topics that Ottla or Kafka keep for themselves.
 const INTERNAL_PREFIX: &str = "__";
@@ -135,8 +137,7 @@ impl Service {
     pub async fn delete_alias(&self, caller: &Caller, name: &str) -> Result<(), ServiceError> {
         let resolver = self.resolver(caller).or_namespace(AclOperation::Alter);
         resolver.authorize(AclOperation::Delete, name).map_err(ServiceError::explained)?;
-        self.security.store.current().await?;
-        resolver.refresh(true).await;
+        self.catch_up_for_change(Instant::now() + CHANGE_WAIT_MAX).await?;
         let found = resolver.granted().topic(AclOperation::Describe, TopicKey::Name(name));
         let mut deleted = match found.ok().filter(ClientTopic::is_alias) {
             Some(alias) => self.remove_alias(resolver.access, "DeleteAlias", &alias).await,
@@ -162,6 +163,16 @@ impl Service {
         let removed = self.change_one(access.caller(), removal).await;
         audit.finish(&removed);
         Ok(removed.map(drop)?)
+    }
+
+    /// Checks that no alias prevents the deletion of a topic, if that exists. Needs the right to delete it.
+    pub async fn check_unaliased(&self, caller: &Caller, name: &str) -> Result<(), ServiceError> {
+        let resolver = self.resolver(caller).or_namespace(AclOperation::Delete);
+        resolver.authorize(AclOperation::Delete, name).map_err(ServiceError::explained)?;
+        match resolver.granted().topic(AclOperation::Describe, TopicKey::Name(name)) {
+            Ok(topic) if !topic.is_alias() => self.check_has_no_alias(resolver, &topic).await,
+            _ => Ok(()),
+        }
     }
 
     /// Refuses the deletion of a topic that its own namespace still knows under another name. After a renaming, the old
@@ -195,7 +206,7 @@ impl Service {
         if tables.alias(target).is_some() {
             return Err(invalid("an alias cannot point to an alias: name its topic"));
         }
-        resolver.refresh(true).await;
+        self.catch_up_for_change(Instant::now() + CHANGE_WAIT_MAX).await?;
         let Some(topic) = resolver.stored_topic(target).filter(|topic| !is_internal(topic)) else {
             let shown = NamespaceName::split(target.as_str()).1;
             return Err(ServiceError::new(

@@ -232,10 +232,14 @@ impl Service {
         let resolver = self.resolver(caller);
         let operation = AclOperation::AlterConfigs;
         let twice = &repeated(requested.iter().map(|(resource, _)| *resource));
-        let is_missing =
-            requested.iter().any(|(resource, _)| lacks(resolver, operation, *resource));
-        // A config that another broker has set a moment ago is reset, too.
-        resolver.refresh(is_missing).await;
+        // A log level changes without a leader, too.
+        let caught_up = if requested.iter().any(|(one, _)| one.kind == ResourceKind::TOPIC) {
+            self.catch_up_for_change(Instant::now() + limits::CHANGE_WAIT_MAX).await
+        } else {
+            resolver.refresh(false).await;
+            Ok(())
+        };
+        let caught_up = &caught_up;
         let action = match others {
             OtherConfigs::Kept => "IncrementalAlterConfigs",
             OtherConfigs::Reset => "AlterConfigs",
@@ -260,6 +264,7 @@ impl Service {
                 };
                 return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
+            caught_up.clone()?;
             let compute = |topic: &TopicInfo| {
                 if others == OtherConfigs::Kept {
                     return edits::topic_change(topic, configs)?.checked(topic);

@@ -100,7 +100,8 @@ impl Service {
         keeps_factor: bool,
     ) -> Result<Vec<Vec<Result<(), ServiceError>>>, Kind> {
         let resolver = self.resolver(caller).for_cluster(AclOperation::Alter)?;
-        resolver.refresh(resolver.lacks_partitions(AclOperation::Alter, &requested)).await;
+        let caught_up = self.catch_up_for_change(Instant::now() + limits::CHANGE_WAIT_MAX).await;
+        caught_up.map_err(|error| error.kind)?;
         let reassign = |at: usize| self.reassign_topic(resolver, &requested[at], keeps_factor);
         let topic = |at: usize| requested[at].topic;
         let results = ChangeTurns::new().in_slices(requested.len(), topic, reassign).await;

@@ -75,11 +75,14 @@ impl Service {
             .into_iter()
             .partition(|at| resolver.authorize(AclOperation::Create, requested[*at].name).is_ok());
         // Another broker may have deleted it a moment ago.
-        resolver.catch_up(allowed.iter().any(|at| exists(resolver, requested[*at].name))).await;
+        let caught_up = match allowed.iter().any(|at| exists(resolver, requested[*at].name)) {
+            true => self.catch_up_for_change(deadline).await,
+            false => Ok(()),
+        };
         let validation = options.validate_only.then(|| PartitionRoom::of(self, caller));
         let create =
             |at: usize| self.create_topic(caller, &requested[at], validation.as_ref(), deadline);
-        results.extend(change_each(allowed, deadline, create).await);
+        results.extend(change_each(allowed, caught_up, deadline, create).await);
         let denial = ServiceError::fixed(Kind::TopicDenied, "Authorization failed.");
         results.extend(denied.into_iter().map(|at| (at, Err(denial.clone()))));
         results

@@ -34,16 +34,9 @@ impl Service {
         let (deadline, memo) = (change_deadline(timeout), AnyTopicMemo::new());
         let resolver = self.resolver(caller).remembering(&memo).or_namespace(AclOperation::Delete);
         let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
-        let is_missing = others.iter().any(|at| {
-            let TopicDeletion { name, id } = requested[*at];
-            match name {
-                Some(name) => resolver.lacks(AclOperation::Describe, TopicKey::Name(name)),
-                None => resolver.lacks(AclOperation::Delete, TopicKey::Id(id)),
-            }
-        });
-        resolver.catch_up(is_missing).await;
+        let caught_up = self.catch_up_for_change(deadline).await;
         let delete = |at: usize| self.delete_topic(resolver, requested[at], deadline);
-        results.extend(change_each(others, deadline, delete).await);
+        results.extend(change_each(others, caught_up, deadline, delete).await);
         let deletions = results.iter_mut().map(|(_, result)| result).collect();
         self.confirm_deletions(deletions, (!timeout.is_zero()).then_some(deadline)).await;
         results

@@ -41,17 +41,13 @@ impl Service {
         requested: Vec<NewPartitions<'_>>,
         options: TopicChangeOptions,
     ) -> TopicResults<()> {
-        let (resolver, deadline) = (self.resolver(caller), change_deadline(options.timeout));
+        let deadline = change_deadline(options.timeout);
         let (mut results, others) = refuse_repeated(&requested, |topic| topic.name);
-        let is_missing = others
-            .iter()
-            .any(|at| resolver.lacks(AclOperation::Alter, TopicKey::Name(requested[*at].name)));
-        // Another broker may have changed the number of replicas a moment ago.
-        resolver.refresh(is_missing).await;
+        let caught_up = self.catch_up_for_change(deadline).await;
         let validation = options.validate_only.then(|| PartitionRoom::of(self, caller));
         let grow =
             |at: usize| self.grow_topic(caller, &requested[at], validation.as_ref(), deadline);
-        results.extend(change_each(others, deadline, grow).await);
+        results.extend(change_each(others, caught_up, deadline, grow).await);
         results
     }
 

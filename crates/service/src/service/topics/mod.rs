@@ -1,7 +1,7 @@
 //! Topics: their creation, growth, deletion and description.
 //!
-//! A change returns when this broker's view shows it. The changes of one request are made a slice at a time, and
-//! each has its own result.
+//! A change begins with the leader's topics, and returns when this broker's view shows it. The changes of one request are
+//! made a slice at a time, and each has its own result.
 
 mod assignments;
 mod create;
@@ -20,10 +20,13 @@ pub use growth::{GrowthService, KeyPosition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_control_api::{CallError, retry};
 use ottla_model::AppliedIndex;
+use ottla_storage::read::ReadError;
 use ottla_storage::view::View;
 use tokio::time::Instant;
 
+use super::Service;
 use super::change_turns::ChangeTurns;
 use super::repeated::repeated;
 use crate::limits;
@@ -42,6 +45,22 @@ pub struct TopicChangeOptions {
 /// once come first, once each, and are refused. The others follow in the order of the request, and
 /// denied creations after them.
 pub type TopicResults<T> = Vec<(usize, Result<T, ServiceError>)>;
+
+impl Service {
+    /// Waits until this broker has the leader's topics and aliases. By older ones, a change would take a new topic for
+    /// absent, a deleted one for present, or a config for unchanged.
+    pub(super) async fn catch_up_for_change(&self, deadline: Instant) -> Result<(), ServiceError> {
+        let context = &*self.context;
+        let catch_up = || async {
+            context.reader.reach_leader().await.map_err(|error| match error {
+                ReadError::Unavailable(error) => error,
+                other => CallError::Unavailable(other.to_string()),
+            })?;
+            self.security.store.current().await.map(drop)
+        };
+        Ok(Box::pin(retry(&context.random, Some(deadline), catch_up)).await?)
+    }
+}
 
 /// Refuses the topics that a request has more than once. Returns their results, and the positions of the others.
 fn refuse_repeated<R, K: Ord + Clone, T>(
@@ -63,12 +82,16 @@ fn refuse_repeated<R, K: Ord + Clone, T>(
     (results, others)
 }
 
-/// Changes the topics at these positions of a request, which are all different.
+/// Changes the topics at these positions of a request, which are all different. Each gets the error of `caught_up`.
 async fn change_each<T, F: Future<Output = Result<T, ServiceError>>>(
     positions: Vec<usize>,
+    caught_up: Result<(), ServiceError>,
     deadline: Instant,
     change: impl Fn(usize) -> F,
 ) -> TopicResults<T> {
+    if let Err(error) = caught_up {
+        return positions.into_iter().map(|at| (at, Err(error.clone()))).collect();
+    }
     let change = |at: usize| change(positions[at]);
     let results = ChangeTurns::until(deadline).in_slices(positions.len(), |at| at, change).await;
     positions.into_iter().zip(results).collect()
