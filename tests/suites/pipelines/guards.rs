@@ -60,3 +60,30 @@ async fn the_state_topic_stays_compacted_and_its_deletion_has_a_remedy() -> Resu
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn no_alias_under_a_name_of_the_pipeline_makes_a_loop() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipeline-names")?;
+    let (server, pipeline) = start(&scratch).await?;
+    for (name, expected) in [
+        ("a.out.x", "are one topic"),
+        ("a.tasks", "is an alias"),
+        ("b.results", "is an alias"),
+        ("history", "is an alias"),
+    ] {
+        server.ask(&format!("alias create pipeline.p.{name} orders")).await?;
+        let refusal = pipeline.try_apply(&chain()).await?.text();
+        ensure!(refusal.contains(expected), "{name}: {refusal}");
+        topic::delete(&server.bootstrap(), &format!("pipeline.p.{name}")).await?;
+    }
+
+    pipeline.apply(&chain()).await?;
+    for (name, expected) in [("a.out.x", "are one topic"), ("a.tasks", "is an alias")] {
+        topic::delete(&server.bootstrap(), &format!("pipeline.p.{name}")).await?;
+        server.ask(&format!("alias create pipeline.p.{name} orders")).await?;
+        pipeline.until("/error", expected).await?;
+    }
+    scratch.done();
+    Ok(())
+}

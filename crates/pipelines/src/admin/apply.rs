@@ -61,9 +61,10 @@ impl Pipelines {
             self.service.check_owned_job_room(caller, PIPELINE_KIND).await?;
         }
         Box::pin(check_foreign_topics(access, definition, validate_only)).await?;
-        // A new state topic would not have the instances.
-        if let Some(documents) = &present {
-            Box::pin(access.state(documents)).await?;
+        match &present {
+            // A new state topic would not have the instances.
+            Some(documents) => Box::pin(access.state(documents)).await.map(drop)?,
+            None => Box::pin(topics::unused_state(access)).await.map(drop)?,
         }
         Box::pin(topics::create(access, &missing, true)).await?;
         if validate_only {
@@ -116,7 +117,7 @@ fn check_rights(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> 
     Ok(())
 }
 
-/// Checks the source and the named topics of outputs. `may_be_missing`: the caller's plan may create them first.
+/// Checks the source and the topics of outputs. `may_be_missing`: the caller's plan may create them first.
 async fn check_foreign_topics(
     access: PipelineAccess<'_>,
     definition: &PipelineDefinition,
@@ -131,11 +132,11 @@ async fn check_foreign_topics(
     }
     for (position, stage) in definition.stages.iter().enumerate() {
         for (index, output) in stage.outputs.iter().enumerate() {
-            let Some(name) = &output.topic else { continue };
+            let Some(name) = &output.topic_name(access.names, &stage.name) else { continue };
             let path = format!("stages[{position}].outputs[{index}].topic");
             let topic = match access.find_topic(name).await? {
                 Some(topic) => topic,
-                None if may_be_missing => continue,
+                None if may_be_missing || output.topic.is_none() => continue,
                 None => return Err(invalid(&path, access.missing(name).message)),
             };
             check_output(&topic).map_err(|reason| invalid(&path, reason))?;
@@ -208,7 +209,9 @@ async fn create(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> 
     let hold = OwnedHold { topic: source.client_id(), offsets: offsets.collect() };
     let offsets = hold.offsets.iter().map(|offset| offset.0).collect();
     let positions = TopicPositions { topic: source.id, offsets };
-    let mut progress = PipelineProgress::new(topics::unused_state(access).await?, positions);
+    let state = topics::unused_state(access).await?;
+    let state = state.ok_or_else(|| access.missing(&access.names.state_topic()))?;
+    let mut progress = PipelineProgress::new(state, positions);
     progress.add_version(definition);
     let change = OwnedChange::new(PIPELINE_KIND, OwnedVersion::NONE)
         .holding(vec![hold])

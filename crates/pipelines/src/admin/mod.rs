@@ -62,7 +62,7 @@ impl Pipelines {
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<(), PipelineError> {
         let access = self.access(caller, name)?;
         let documents = access.documents().await?;
-        topics::check_deletable(access, &documents)?;
+        Box::pin(topics::check_deletable(access, &documents)).await?;
         let id = access.names.transactional_id();
         let job = self.service.owned_job_id(caller, PIPELINE_KIND, &id).await?;
         let own_topics = Box::pin(topics::find_deleted(access, &documents)).await;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::definition::PipelineDefinition;
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::limits::{READ_PAUSE, RECORD_BYTES_MAX, REQUEST_TIMEOUT};
-use crate::log::PipelineAccess;
+use crate::log::{PipelineAccess, check_own};
 use crate::stored::{PipelineDocuments, STATE_PARTITIONS};
 
 type TopicConfigs = &'static [(&'static str, &'static str)];
@@ -100,6 +100,7 @@ pub(super) async fn missing(
     topics.dedup_by(|later, first| later.name == first.name);
     let all: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     let found = access.find_topics(&all).await?;
+    found.iter().flatten().try_for_each(check_own)?;
     let lacking = topics.into_iter().zip(found).filter_map(|(topic, found)| {
         let is_short = found.as_ref().is_none_or(|found| found.partitions < topic.partitions);
         is_short.then_some(OwnTopic { exists: found.is_some(), ..topic })
@@ -242,14 +243,17 @@ async fn start_consumers(access: PipelineAccess<'_>, stage: &str) -> PipelineRes
     Ok(())
 }
 
-/// The id of the state topic, for a new pipeline.
-pub(super) async fn unused_state(access: PipelineAccess<'_>) -> PipelineResult<TopicId> {
+/// The id of the state topic, for a new pipeline. `None`: it does not exist, or still lacks partitions.
+pub(super) async fn unused_state(access: PipelineAccess<'_>) -> PipelineResult<Option<TopicId>> {
     let name = access.names.state_topic();
-    let (topic, bounds) = access.bounds(&name).await?;
+    let (topic, bounds) = match access.bounds(&name).await {
+        Err(error) if error.kind == PipelineErrorKind::NotFound => return Ok(None),
+        found => found?,
+    };
     let is_empty = bounds.iter().all(|bounds| bounds.high_watermark == Offset::ZERO);
     let is_lasting = topic.settings.keys_required && !topic.settings.is_deletable;
-    if is_empty && is_lasting && bounds.len() >= STATE_PARTITIONS as usize {
-        return Ok(topic.id);
+    if is_empty && is_lasting {
+        return Ok((bounds.len() >= STATE_PARTITIONS as usize).then_some(topic.id));
     }
     Err(PipelineError::conflict(format!(
         "the topic {name} has records or configs from another use: delete it, or choose another name"
@@ -265,17 +269,22 @@ fn deleted_topics(access: PipelineAccess<'_>, documents: &PipelineDocuments) -> 
     [names.state_topic(), names.history_topic()].into_iter().chain(of_stages).collect()
 }
 
-pub(super) fn check_deletable(
+/// Checks all topics before the first is deleted: the instances end with that one.
+pub(super) async fn check_deletable(
     access: PipelineAccess<'_>,
     documents: &PipelineDocuments,
 ) -> PipelineResult<()> {
-    if access.service.access(access.caller).quiet().namespace(AclOperation::Delete).is_ok() {
-        return Ok(());
+    let PipelineAccess { service, caller, .. } = access;
+    let may_delete_all = service.access(caller).quiet().namespace(AclOperation::Delete).is_ok();
+    for name in deleted_topics(access, documents) {
+        if !may_delete_all {
+            require(access, AclOperation::Delete, ResourceType::Topic, &name)?;
+        }
+        let checked = service.check_unaliased(caller, &name).await;
+        checked
+            .map_err(|error| PipelineError::during(&format!("delete the topic {name}"), error))?;
     }
-    let topics = deleted_topics(access, documents);
-    topics
-        .iter()
-        .try_for_each(|name| require(access, AclOperation::Delete, ResourceType::Topic, name))
+    Ok(())
 }
 
 /// An existing topic that ends with its pipeline.

@@ -8,7 +8,8 @@ use ottla_service::{ClientTopic, ServiceErrorKind};
 
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{HISTORY_TARGET, STATE_TARGET, TargetTopics};
-use crate::log::{PipelineAccess, check_no_loop, check_output};
+use crate::log::{PipelineAccess, check_no_loop, check_output, check_own};
+use crate::names::PipelineNames;
 use crate::stored::{PipelineDocuments, TopicPositions};
 
 /// A topic that an engine reads.
@@ -64,13 +65,15 @@ impl EngineLayout {
             .map(|slot| names.result_topic(&documents.progress.stages[*slot].name))
             .collect();
         let all: Vec<&str> = written.iter().chain(&read).map(String::as_str).collect();
-        let mut found = access.find_topics(&all).await?.into_iter();
+        let found = access.find_topics(&all).await?;
+        found.iter().flatten().try_for_each(check_own)?;
+        let mut found = found.into_iter();
         let mut outputs = Vec::new();
         for name in &written {
             let topic = found.next().flatten().ok_or_else(|| access.missing(name))?;
             targets.topics.push(access.target(&topic).await?);
             // An alias can lead to another topic than it did when the pipeline was applied.
-            if !name.starts_with(&names.prefix()) {
+            if PipelineNames::of_reserved_topic(name).is_none() {
                 check_output(&topic).map_err(PipelineError::conflict)?;
                 outputs.push(topic);
             }

@@ -149,6 +149,17 @@ impl PipelineAccess<'_> {
     }
 }
 
+/// Refuses an alias under the name of the state, the history, tasks or results. It could lead to the source.
+pub(crate) fn check_own(topic: &ClientTopic) -> PipelineResult<()> {
+    let name = topic.name.as_str();
+    if topic.is_alias() && PipelineNames::of_reserved_topic(name).is_some() {
+        return Err(PipelineError::conflict(format!(
+            "{name} is an alias, and the pipeline needs a topic of that name: delete the alias, and apply the pipeline"
+        )));
+    }
+    Ok(())
+}
+
 /// Checks the topic behind the name that an output has, which may be an alias.
 pub(crate) fn check_output(topic: &ClientTopic) -> Result<(), String> {
     let name = &topic.name;
