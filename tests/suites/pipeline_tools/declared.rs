@@ -101,3 +101,48 @@ namespaces:
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn sources_and_aliases_on_the_topics_of_a_pipeline_are_exported_and_pruned() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipelines-own-topics")?;
+    let site = PipelineSite::start(&scratch).await?;
+    let readers = "
+aliases: [{name: work, topic: pipeline.billing.price.tasks}]
+pipelines:
+  - {name: archive, source: pipeline.billing.history, stages: [{name: store}]}
+  - {name: audit, source: work, stages: [{name: check}]}";
+    site.run("ottla apply -f billing.yaml", 0).await?;
+    site.run(&applying(readers, ""), 0).await?;
+    let again = "ottla export > state.yaml; ottla apply -f state.yaml --prune --yes";
+    site.says(again, 0, &["up to date"]).await?;
+    let copy = "ottla namespace create copy; export OTTLA_NAMESPACE=copy
+        ottla apply -f state.yaml; ottla export | cmp - state.yaml";
+    site.run(copy, 0).await?;
+
+    let topics = site.items("ottla topic list").await?.len();
+    site.says("ottla pipeline delete billing --yes", 1, &["the topic has an alias"]).await?;
+    ensure!(site.items("ottla topic list").await?.len() == topics);
+    site.says("ottla apply -f state.yaml", 0, &["up to date"]).await?;
+
+    let nothing = applying("{topics: [], aliases: [], pipelines: []}", "--prune --yes");
+    site.run(&nothing, 0).await?;
+    ensure!(site.items("ottla topic list").await?.is_empty());
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_state_topic_of_another_use_is_refused_before_any_change() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("pipelines-used-state")?;
+    let site = PipelineSite::start(&scratch).await?;
+    site.run("ottla topic create pipeline.billing.state", 0).await?;
+    let topics = site.items("ottla topic list").await?;
+    for command in ["ottla apply -f billing.yaml --dry-run", "ottla apply -f billing.yaml"] {
+        site.says(command, 1, &["from another use", "nothing was changed"]).await?;
+    }
+    ensure!(site.items("ottla topic list").await? == topics);
+    scratch.done();
+    Ok(())
+}

@@ -88,8 +88,8 @@ impl AliasChanges {
                 changes.errors.push(format!("alias {name}: {} {IS_AN_ALIAS}", alias.topic));
                 continue;
             }
-            let topics = declared.topics.as_ref().filter(|_| prunes && alias.from.is_none());
-            if topics.is_some_and(|topics| !topics.contains_key(&alias.topic)) {
+            let prunes_topics = prunes && alias.from.is_none() && declared.topics.is_some();
+            if prunes_topics && !declared.creates_topic(&alias.topic) {
                 let target = alias.target();
                 changes.errors.push(format!(
                     "alias {name} needs {target}; declare it, or --prune deletes it"
@@ -139,7 +139,7 @@ impl AliasStep {
         }
         let needs = format!("alias {} needs {}", alias.name, alias.target());
         let is_pruned = match lists {
-            Some(lists) => lists.topics.is_some(),
+            Some(lists) => lists.topics.is_some() && !lists.creates_topic(&alias.topic),
             None => entry.is_some(),
         };
         if prunes && is_pruned {

@@ -255,7 +255,7 @@ impl<'a> StageDraft<'a> {
         }
         if declared.needs_pipelines(input.prunes) {
             let plan = Box::pin(PipelinePlan::new(client, admin, declared, input.prunes)).await?;
-            self.add_pipelines(namespace, plan);
+            self.add_pipelines(namespace, declared, plan);
         }
         Ok(())
     }
@@ -273,7 +273,7 @@ impl<'a> StageDraft<'a> {
         let mut changes = AliasChanges::new(declared, own, admin.aliases().await?, prunes);
         for step in &changes.additions {
             let AliasStep::Create(alias) = step else { continue };
-            if alias.from.is_none() && !declared.has_topic(&alias.topic) {
+            if alias.from.is_none() && !declared.creates_topic(&alias.topic) {
                 let missing = TopicPlacement::read(client, &alias.topic).await.err();
                 changes
                     .errors
@@ -310,19 +310,41 @@ impl<'a> StageDraft<'a> {
         for step in &changes.additions {
             if let AliasStep::Create(alias) = step
                 && alias.from.is_none()
-                && !contents.has_topic(&alias.topic)
+                && !contents.creates_topic(&alias.topic)
             {
                 changes.errors.push(format!("alias {} needs topic {}", alias.name, alias.topic));
             }
         }
         self.add_aliases(Some(name), changes);
-        self.add_pipelines(Some(name), PipelinePlan::in_new_namespace(contents));
+        self.add_pipelines(Some(name), contents, PipelinePlan::in_new_namespace(contents));
     }
 
-    fn add_pipelines(&mut self, namespace: Option<&'a NamespaceName>, plan: PipelinePlan<'a>) {
+    /// Adds pipelines after the aliases of their namespace. An alias of a pipeline's topic begins after that pipeline, and
+    /// ends before it.
+    fn add_pipelines(
+        &mut self,
+        namespace: Option<&'a NamespaceName>,
+        declared: &Declared,
+        plan: PipelinePlan<'a>,
+    ) {
         let stage = |step| PlanStage::Pipeline(namespace, step);
-        self.first.splice(..0, plan.deletions.into_iter().map(stage));
-        self.last.extend(plan.additions.into_iter().map(stage));
+        let is_alias =
+            |stage: &PlanStage<'_>| matches!(stage, PlanStage::Alias(of, _) if *of == namespace);
+        let at = self.first.iter().rposition(is_alias).map_or(0, |last| last + 1);
+        self.first.splice(at..at, plan.deletions.into_iter().map(stage));
+        for step in plan.additions {
+            let needs_step = |stage: &mut PlanStage<'_>| match stage {
+                PlanStage::Alias(of, AliasStep::Create(alias)) if *of == namespace => {
+                    alias.from.is_none()
+                        && !declared.has_topic(&alias.topic)
+                        && step.creates(&alias.topic)
+                }
+                _ => false,
+            };
+            let aliases: Vec<PlanStage<'a>> = self.last.extract_if(.., needs_step).collect();
+            self.last.push(stage(step));
+            self.last.extend(aliases);
+        }
         self.add_errors(namespace, &plan.errors);
     }
 

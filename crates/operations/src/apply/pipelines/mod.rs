@@ -48,7 +48,7 @@ impl<'a> PipelinePlan<'a> {
         let Some(wanted) = &declared.pipelines else { return Ok(plan) };
         let pipelines = PipelineClient::new(admin);
         let present = pipelines.list().await?;
-        for definition in in_order_of_creation(wanted) {
+        for definition in in_order_of_creation(declared) {
             let name = &definition.name;
             plan.errors.extend(loop_through_alias(definition, declared));
             for topic in undeclared_topics(definition, declared) {
@@ -79,7 +79,7 @@ impl<'a> PipelinePlan<'a> {
     /// The pipelines of a namespace that the plan creates, with the checks that need no broker.
     pub fn in_new_namespace(declared: &'a Declared) -> Self {
         let mut plan = Self::default();
-        for definition in declared.pipelines.iter().flat_map(in_order_of_creation) {
+        for definition in in_order_of_creation(declared) {
             let name = &definition.name;
             plan.errors.extend(loop_through_alias(definition, declared));
             let missing = undeclared_topics(definition, declared).into_iter();
@@ -109,6 +109,11 @@ impl<'a> PipelinePlanStep<'a> {
         let unfinished = counts.running.saturating_add(counts.queued).saturating_add(counts.failed);
         let detail = format!("with {}", counted(unfinished, "unfinished instance"));
         Self::Delete { name: old.definition.name.clone(), detail }
+    }
+
+    /// Whether this step gives its pipeline a topic of this name.
+    pub fn creates(&self, topic: &str) -> bool {
+        matches!(self, Self::Apply { definition, .. } if creates(definition, topic))
     }
 
     /// Its lines in a plan.
@@ -157,50 +162,64 @@ fn foreign_topics(definition: &PipelineDefinition) -> BTreeSet<&str> {
     outputs.filter_map(|output| output.topic.as_deref()).chain([&*definition.source]).collect()
 }
 
-/// Whether a pipeline creates this topic for one of its outputs.
+/// Whether a pipeline creates this topic.
 fn creates(definition: &PipelineDefinition, topic: &str) -> bool {
-    definition.stages.iter().any(|stage| {
-        let mut own = stage.outputs.iter().filter(|output| output.topic.is_none());
-        own.any(|output| {
-            output.topic_name(definition.names(), &stage.name).as_deref() == Some(topic)
-        })
-    })
+    let names = definition.names();
+    let mut own = vec![names.state_topic(), names.history_topic()];
+    for stage in &definition.stages {
+        own.extend([names.task_topic(&stage.name), names.result_topic(&stage.name)]);
+        let outputs = stage.outputs.iter().filter(|output| output.topic.is_none());
+        own.extend(outputs.filter_map(|output| output.topic_name(names, &stage.name)));
+    }
+    own.iter().any(|name| name == topic)
+}
+
+impl Declared {
+    /// Whether the files create a topic, as an entry of `topics` or with a pipeline.
+    pub(super) fn creates_topic(&self, topic: &str) -> bool {
+        let owner = PipelineNames::of_resource(topic)
+            .and_then(|names| self.pipelines.as_ref()?.get(names.0));
+        self.has_topic(topic) || owner.is_some_and(|owner| creates(owner, topic))
+    }
+
+    /// The topic of this namespace that a name leads to, by the declared aliases.
+    fn behind_alias<'a>(&'a self, name: &'a str) -> &'a str {
+        let alias = self.aliases.as_ref().and_then(|aliases| aliases.get(name));
+        alias.filter(|alias| alias.from.is_none()).map_or(name, |alias| &alias.topic)
+    }
 }
 
 /// The topics that a pipeline needs, and that neither the files nor their pipelines create.
 fn undeclared_topics<'a>(definition: &'a PipelineDefinition, declared: &Declared) -> Vec<&'a str> {
     let is_declared = |topic: &str| {
-        let mut pipelines = declared.pipelines.iter().flat_map(BTreeMap::values);
-        declared.has_topic(topic)
+        declared.creates_topic(topic)
             || declared.aliases.as_ref().is_some_and(|aliases| aliases.contains_key(topic))
-            || pipelines.any(|other| creates(other, topic))
     };
     foreign_topics(definition).into_iter().filter(|topic| !is_declared(topic)).collect()
 }
 
 /// The error for an output that declared aliases make the source. A broker finds it only once they exist.
 fn loop_through_alias(definition: &PipelineDefinition, declared: &Declared) -> Option<String> {
-    let behind = |name: &str| {
-        let alias = declared.aliases.as_ref().and_then(|aliases| aliases.get(name));
-        let own = alias.filter(|alias| alias.from.is_none());
-        own.map_or(name, |alias| &alias.topic).to_owned()
-    };
     let PipelineDefinition { name, source, stages, .. } = definition;
-    let outputs = stages.iter().flat_map(|stage| &stage.outputs);
-    let mut topics = outputs.filter_map(|output| output.topic.as_deref());
-    let output = topics.find(|topic| behind(topic) == behind(source))?;
+    let mut topics = stages.iter().flat_map(|stage| {
+        stage.outputs.iter().filter_map(|output| output.topic_name(definition.names(), &stage.name))
+    });
+    let read = declared.behind_alias(source);
+    let output = topics.find(|topic| declared.behind_alias(topic) == read)?;
     Some(format!(
         "pipeline {name}: {output} and the source {source} are one topic, so each instance would start another one"
     ))
 }
 
 /// Each pipeline follows those that create its topics.
-fn in_order_of_creation(wanted: &BTreeMap<String, PipelineDefinition>) -> Vec<&PipelineDefinition> {
+fn in_order_of_creation(declared: &Declared) -> Vec<&PipelineDefinition> {
+    let Some(wanted) = &declared.pipelines else { return Vec::new() };
     let mut left: BTreeSet<&str> = wanted.keys().map(String::as_str).collect();
     let mut ordered = Vec::new();
     while let Some(first) = left.first().copied() {
         let is_ready = |name: &&str| {
             let topics = foreign_topics(&wanted[*name]).into_iter();
+            let topics = topics.map(|topic| declared.behind_alias(topic));
             !topics.filter_map(PipelineNames::of_resource).any(|owner| left.contains(owner.0))
         };
         let next = left.iter().copied().find(is_ready).unwrap_or(first);
