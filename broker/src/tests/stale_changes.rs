@@ -14,7 +14,8 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest,
 };
 use kafka_protocol::protocol::Request;
-use ottla_env::delay;
+use ottla_env::{Random, delay};
+use ottla_model::BrokerId;
 use ottla_service::NewAlias;
 use ottla_test_kit::TestNetwork;
 use ottla_test_kit::share::requests;
@@ -32,7 +33,12 @@ async fn behind_and_ahead(topics: &[&str]) -> (World, World) {
     for topic in topics {
         create(&mut behind.client().await, topic).await;
     }
-    let ahead = behind.join(2).await;
+    let ahead = World::assemble(behind.control.clone(), behind.store.clone(), |options, parts| {
+        options.node_id = BrokerId(2);
+        // With the same seed, it would repeat the id of a deleted topic.
+        parts.random = Random::seeded(3);
+    })
+    .await;
     behind.control.hold_watch(0);
     (behind, ahead)
 }
