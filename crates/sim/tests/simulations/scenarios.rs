@@ -141,3 +141,8 @@ fn one_result_of_each_stage_counts_and_no_task_is_early() {
 fn simultaneous_edits_of_a_list_keep_each_word() {
     assert_rules_hold(Subject::ListEdits);
 }
+
+#[test]
+fn a_broker_that_is_cut_off_changes_no_topic_by_its_old_view() {
+    assert_rules_hold(Subject::StaleChanges);
+}

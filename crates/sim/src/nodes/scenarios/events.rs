@@ -52,7 +52,7 @@ pub(super) fn caller() -> Caller {
 }
 
 /// Repeats each creation until its topic exists.
-async fn create_all(service: Service, names: Vec<String>) {
+pub(super) async fn create_all(service: Service, names: Vec<String>) {
     for name in &names {
         let topic = NewTopic {
             name,

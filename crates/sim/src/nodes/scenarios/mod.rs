@@ -36,6 +36,7 @@ mod rule_defect;
 mod schemas;
 mod share;
 mod spare_ids;
+mod stale_changes;
 mod steps;
 mod stores;
 pub(super) mod tables;
@@ -121,6 +122,8 @@ pub enum Subject {
     Appends,
     /// Simultaneous edits of a list config.
     ListEdits,
+    /// Changes of topics at a broker with an old view.
+    StaleChanges,
 }
 
 struct Scenario {
@@ -132,7 +135,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 28] = [
+    const ALL: [Self; 29] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -161,6 +164,7 @@ impl Subject {
         Self::Pipelines,
         Self::Appends,
         Self::ListEdits,
+        Self::StaleChanges,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -193,6 +197,7 @@ impl Subject {
             Self::Pipelines => pipelines::SCENARIOS,
             Self::Appends => appends::SCENARIOS,
             Self::ListEdits => list_edits::SCENARIOS,
+            Self::StaleChanges => stale_changes::SCENARIOS,
         }
     }
 }

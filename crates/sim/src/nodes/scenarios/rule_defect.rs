@@ -29,8 +29,8 @@ use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
 use crate::nodes::wide::RereadingWatch;
 
-/// The time after which a broker assumes that its session is renewed.
-const RENEWAL_ASSUMED: Duration = Duration::from_millis(500);
+/// The time after which a broker assumes the leader's reply.
+const REPLY_ASSUMED: Duration = Duration::from_millis(500);
 
 /// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +75,8 @@ pub enum RuleDefect {
     WatchNotLeft,
     /// A broker shows its view to a consumer that comes from another broker.
     ViewNotAwaited,
+    /// A broker that cannot reach the leader changes a topic by its own view.
+    CatchUpGivenUp,
     /// A process does not resolve a name again.
     NameNotResolvedAgain,
     /// A starting broker does not ask the holder of its id.
@@ -208,12 +210,18 @@ impl BrokenRule {
         let renewed = self.inner.query(renewal);
         let session = match last {
             Some(last) => {
-                timeout(RENEWAL_ASSUMED, renewed).await.ok().and_then(Result::ok).unwrap_or(last)
+                timeout(REPLY_ASSUMED, renewed).await.ok().and_then(Result::ok).unwrap_or(last)
             }
             None => renewed.await?,
         };
         *lock(&self.session) = Some(session.clone());
         Ok(session)
+    }
+
+    /// Every view has reached index 0.
+    async fn applied_or_zero(&self) -> QueryResult {
+        let applied = timeout(REPLY_ASSUMED, self.inner.query(Query::Applied)).await;
+        applied.ok().and_then(Result::ok).unwrap_or(QueryResult::Applied(AppliedIndex(0)))
     }
 }
 
@@ -318,6 +326,7 @@ impl ControlPlane for BrokenRule {
             (RuleDefect::ViewNotAwaited, Query::Applied) => {
                 Ok(QueryResult::Applied(AppliedIndex(0)))
             }
+            (RuleDefect::CatchUpGivenUp, Query::Applied) => Ok(self.applied_or_zero().await),
             (RuleDefect::ArchiveNotAwaited, Query::Archived(_)) => Ok(QueryResult::Archived(None)),
             (RuleDefect::SpareIdsNotShared, Query::TopicSpareIds { are_needed, .. }) => {
                 Ok(QueryResult::SpareIds(are_needed))
