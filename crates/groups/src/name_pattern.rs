@@ -3,7 +3,7 @@
 //! | Step | Bound |
 //! | --- | --- |
 //! | parsing | the length of the expression |
-//! | folding the case of classes | [`FOLDED_CLASSES_MAX`]; each takes up to 10 ms with Unicode, and none with ASCII |
+//! | folding the case of classes | `FOLDED_CLASSES_MAX`; each takes up to 10 ms with Unicode, and none with ASCII |
 //! | compiling | the size of the automaton |
 //! | matching | the states that all names together reach; beyond them, a name takes time in proportion to its length |
 //!

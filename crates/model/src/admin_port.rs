@@ -6,7 +6,7 @@ pub const TUNNEL_PROTOCOL: &str = "ottla-rpc";
 /// The header of a request that changes something. No page of another site can make a browser send it.
 pub const COMMAND_HEADER: &str = "ottla-command";
 
-/// The name of the broker config that shows [`BrokerOptions::admin`].
+/// The name of the broker config that shows the address of its admin port.
 pub const ADMIN_LISTEN_CONFIG: &str = "ottla.admin.listen";
 
 /// The characters of the cluster id in a challenge: 36 of its 128 bits.

@@ -35,7 +35,7 @@ pub const RESPONSES_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 pub const RESPONSES_BYTES_MIN: usize = 64 * 1024 * 1024;
 
 /// Responses up to this length are not counted in that budget: a connection has at most
-/// [`IN_FLIGHT_MAX`] of them, and at most [`UNWRITTEN_BYTES_MAX`] bytes and one response.
+/// the broker's `IN_FLIGHT_MAX` of them, and at most its `UNWRITTEN_BYTES_MAX` bytes and one response.
 pub const SMALL_RESPONSE_BYTES: usize = 16 * 1024;
 
 /// The structure of a response that is encoded at once, without a wait in between, is not counted

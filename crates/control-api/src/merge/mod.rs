@@ -47,7 +47,7 @@ pub trait MergeControl: JobLeases {
         output: CommitMerge,
     ) -> Result<MergeOutcome, OpError<Fenced>>;
 
-    /// See [`CommandBody::FinishMerge`]. May be repeated.
+    /// See [`FinishMerge`]. May be repeated.
     async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>>;
 }
 

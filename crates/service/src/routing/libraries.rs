@@ -1,6 +1,6 @@
 //! The libraries of clients, and the treatment that each needs.
 //!
-//! [`Library::of`] is the one place that recognises a library, by its name and version in ApiVersions (KIP-511). The client id
+//! `Library::of` is the one place that recognises a library, by its name and version in ApiVersions (KIP-511). The client id
 //! is the application's choice, and never counts. Many wrappers rename librdkafka, so an unknown name gets every workaround
 //! for that. None of them harms another library.
 //!

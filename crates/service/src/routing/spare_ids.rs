@@ -2,7 +2,7 @@
 //!
 //! An idempotent librdkafka producer sends one partition per request, and five requests per broker id. With many
 //! partitions on the object route, its records queue for seconds. Such a client sees each leader under several ids at one
-//! address, and opens a connection to each. [`super::producer_window`] recognises it.
+//! address, and opens a connection to each. `producer_window` recognises it.
 //!
 //! A client is known by its identity and its topic, so that other producers at its address keep their connections.
 //!

@@ -2,8 +2,8 @@
 //!
 //! Any broker serves any partition, but Kafka's clients need one leader. It is one of
 //! the brokers of the client's zone. Every broker chooses the same one, and the leaders of a topic are
-//! [`spread`] evenly. [`ranks`] has the rules, and [`assignment`] the replicas
-//! that somebody has chosen. Behind a load balancer, the brokers are virtual ([`balanced`]).
+//! `spread` evenly. `ranks` has the rules, and [`assignment`] the replicas
+//! that somebody has chosen. Behind a load balancer, the brokers are virtual (`balanced`).
 //!
 //! The brokers of a partition are ranked once per change of membership. A [`Placement`] keeps the
 //! ranks of one membership for the clients of one listener.
