@@ -16,12 +16,13 @@ export const action = (text, onclick, style = '', label) => h(`button.change${st
 /**
  * Reports a finished change for a moment.
  * @param {string} text
+ * @param {string} [warning] A doubt about the change. The report then stays longer.
  */
-export function notify (text) {
+export function notify (text, warning) {
   document.querySelector('.toast')?.remove()
-  const toast = h('div.toast', message('healthy', text))
+  const toast = h('div.toast', warning ? message('warning', `${text}; ${warning}`) : message('healthy', text))
   document.body.append(toast)
-  setTimeout(() => toast.remove(), NOTICE_MS)
+  setTimeout(() => toast.remove(), warning ? 4 * NOTICE_MS : NOTICE_MS)
 }
 
 /**

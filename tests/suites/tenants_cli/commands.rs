@@ -2,6 +2,8 @@
 
 use anyhow::{Result, ensure};
 use ottla_tests::Scratch;
+use ottla_tests::security::ADMIN;
+use serde_json::json;
 
 use super::TenantSite;
 
@@ -139,6 +141,34 @@ async fn the_commands_on_stored_names_cover_all_namespaces() -> Result<()> {
     site.says("ottla namespace list", 0, "partitions=9").await?;
     site.says("as rita ottla group lag billing -o json", 0, r#""lag": 2"#).await?;
     site.lists("ottla group list", &[]).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn denials_and_quotas_for_names_with_a_comma_are_stored_with_a_warning() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("tenants-commas")?;
+    let site = TenantSite::start(&scratch).await?;
+    let file = r#"{"quotas": [{"clientId": "c,d", "limits": {"producer_byte_rate": 9}}]}"#;
+    for line in [
+        "ottla acl create --deny-principal 'Doe, Jane' --operation read --topic pay",
+        "ottla acl create --deny-principal bob --operation read --group a,b",
+        "ottla quota set --name 'user=Doe, Jane' producer_byte_rate=1MiB",
+        &format!("echo '{file}' | ottla apply -f -"),
+    ] {
+        site.says(&format!("{line} 2>&1"), 0, "is taken literally: a comma").await?;
+    }
+    let quota = json!({"parts": {"client-id": "e,f"}, "quota": "producer_byte_rate", "value": "9"});
+    let stored = site.api(ADMIN).put("/v1/quota", &quota).await?.json()?;
+    ensure!(stored["warning"].as_str().is_some_and(|text| text.contains("a comma")), "{stored}");
+    for name in ["Doe, Jane", "c,d", "e,f"] {
+        site.says("ottla quota list", 0, name).await?;
+    }
+    site.run("ottla acl create --allow-principal 'Doe, Jane' --operation read --topic '*'", 0)
+        .await?;
+    site.run("ottla acl check --principal 'Doe, Jane' --operation read --topic other", 0).await?;
+    site.run("ottla acl check --principal 'Doe, Jane' --operation read --topic pay", 5).await?;
     scratch.done();
     Ok(())
 }

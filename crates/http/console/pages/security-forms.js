@@ -124,8 +124,8 @@ export function aclDialog () {
     h('div.row.pair', field('Resource', type), field('Name', name), field('Pattern', pattern)),
     field('Operation', operation))
   const submit = async () => {
-    await request('POST', 'acl', read())
-    notify('created the ACL')
+    const { warning } = await request('POST', 'acl', read())
+    notify('created the ACL', warning)
   }
   return dialog('Create an ACL', [fields, effect], { button: 'Create', submit })
 }
@@ -150,8 +150,8 @@ const entityFlags = parts => Object.entries(parts).map(([type, name]) => name ==
  * @param {string?} value
  */
 async function setQuota (parts, quota, value) {
-  await request('PUT', 'quota', { parts, quota, value })
-  notify(`${value === null ? 'deleted' : 'set'} ${quota}`)
+  const { warning } = await request('PUT', 'quota', { parts, quota, value })
+  notify(`${value === null ? 'deleted' : 'set'} ${quota}`, warning)
 }
 
 export function quotaDialog () {

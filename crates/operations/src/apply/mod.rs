@@ -32,7 +32,7 @@ use present::Present;
 use schemas::SchemaPlan;
 
 use crate::links::LinkClient;
-use crate::rule_flaws::warn_of_doubts;
+use crate::rule_flaws::{entity_warning, warn_of_doubts};
 
 pub use events::export_events;
 pub use files::read_declared;
@@ -129,8 +129,13 @@ async fn checked_plan(
         return Err(Failure::of_lines(&errors));
     }
     for step in &steps {
-        if let PlanStep::CreateAcls(acls) = step {
-            warn_of_doubts(acls, client.context().note);
+        let note = client.context().note;
+        match step {
+            PlanStep::CreateAcls(acls) => warn_of_doubts(acls, note),
+            PlanStep::SetQuotas { row, is_new: true } => {
+                entity_warning(&row.entity).iter().for_each(|warning| note(warning));
+            }
+            _ => {}
         }
     }
     Ok(CheckedPlan(steps))

@@ -10,7 +10,7 @@ use ottla_client::quotas::{
     quota_name, quotas, shown_name,
 };
 use ottla_client::topic_changes::confirm_earlier_changes;
-use ottla_operations::rule_flaws::entity_flaw;
+use ottla_operations::rule_flaws::{entity_flaw, entity_warning};
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -155,6 +155,9 @@ async fn set(args: &SetQuotaArgs) -> Result<(), Failure> {
     let before = quotas(&mut client, &row.entity, true).await?.pop();
     if let Some(flaw) = entity_flaw(&row.entity).filter(|_| before.is_none()) {
         return Err(Failure::of_usage(&format!("{target} would never match: {flaw}")));
+    }
+    if let Some(warning) = entity_warning(&row.entity).filter(|_| before.is_none()) {
+        crate::output::print_error(&warning);
     }
     let is_set =
         |(name, value)| before.as_ref().and_then(|it| it.quotas.get::<String>(name)) == Some(value);

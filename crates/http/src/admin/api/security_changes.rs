@@ -1,13 +1,13 @@
 //! Changes of users, ACLs and quotas. The service layer checks the rights, and writes the audit log.
 //!
-//! A new rule that would never match is refused, as by the commands.
+//! As with the commands, a new rule that would never match is refused, and one with a doubtful name gets a warning.
 
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use ottla_authorizer::{AclFilter, PatternFilter};
 use ottla_client::quotas::assignment;
-use ottla_client::rule_flaws::{acl_flaw, entity_flaw, user_flaw};
+use ottla_client::rule_flaws::{acl_flaw, acl_warning, entity_flaw, entity_warning, user_flaw};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
     ScramMechanism,
@@ -18,7 +18,7 @@ use ottla_service::security::quotas::entities;
 use ottla_service::security::scram;
 use ottla_service::{CredentialChange, QuotaAlteration};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::table::NoFields;
 use super::{ApiCall, ApiError, ApiResult, only};
@@ -183,14 +183,22 @@ impl AclWords {
     }
 }
 
-pub(super) async fn create_acl(call: &ApiCall, words: AclWords) -> ApiResult<NoFields> {
+#[derive(Serialize, JsonSchema)]
+pub(super) struct StoredRule {
+    /// Set if a name of the rule looks like a mistake, such as a list with commas. The rule has that name as it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+pub(super) async fn create_acl(call: &ApiCall, words: AclWords) -> ApiResult<StoredRule> {
     let (service, caller) = call.caller()?;
     let acl = words.binding()?;
     if let Some(flaw) = acl_flaw(&acl) {
         return Err(ApiError::invalid(format!("this ACL would never match: {flaw}")));
     }
+    let warning = acl_warning(&acl);
     only(service.create_acls(&caller, vec![Ok(acl)]).await?)?;
-    Ok(NoFields {})
+    Ok(StoredRule { warning })
 }
 
 pub(super) async fn delete_acl(call: &ApiCall, words: AclWords) -> ApiResult<NoFields> {
@@ -213,7 +221,7 @@ pub(super) async fn delete_acl(call: &ApiCall, words: AclWords) -> ApiResult<NoF
     Ok(NoFields {})
 }
 
-pub(super) async fn alter_quota(call: &ApiCall, edit: QuotaEdit) -> ApiResult<NoFields> {
+pub(super) async fn alter_quota(call: &ApiCall, edit: QuotaEdit) -> ApiResult<StoredRule> {
     let (service, caller) = call.caller()?;
     let editor = service.quota_editor(&caller)?;
     let parts = edit.parts.iter().map(|(kind, name)| (kind.as_str(), name.as_deref()));
@@ -235,5 +243,5 @@ pub(super) async fn alter_quota(call: &ApiCall, edit: QuotaEdit) -> ApiResult<No
         }
     }
     only(editor.alter(vec![Ok(QuotaAlteration { entity, values: [(kind, value)].into() })]).await)?;
-    Ok(NoFields {})
+    Ok(StoredRule { warning: value.and_then(|_| entity_warning(&edit.parts)) })
 }
