@@ -173,7 +173,7 @@ impl TestAuthority {
             certificate: Some(own.certificate.clone().into()),
             key: Some(own.key.clone().into()),
             authorities: Some(self.pem().into()),
-            revocations: None,
+            ..TlsPem::default()
         }
     }
 
@@ -187,7 +187,7 @@ impl TestAuthority {
             certificate: write(".crt", &own.certificate)?,
             key: write(".key", &own.key)?,
             authorities: write("-ca.crt", &self.root)?,
-            revocations: None,
+            ..TlsFiles::default()
         })
     }
 

@@ -9,7 +9,7 @@ use ottla_env::{Clock, net};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::wait::within;
-use ottla_tests::{Scratch, kcat, ports, process, tool};
+use ottla_tests::{Scratch, kcat, ports, process, script, tool};
 use ottla_tls::{Certificates, Connector, Secured, ServerCheck, TlsFiles};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
@@ -42,7 +42,7 @@ async fn connect(folder: &Path, port: u16, own: Option<&str>) -> Result<Secured>
     let file = |ending: &str| own.map(|own| folder.join(format!("{own}.{ending}")));
     let authorities = Some(folder.join("ca.crt"));
     let files =
-        TlsFiles { certificate: file("crt"), key: file("key"), authorities, revocations: None };
+        TlsFiles { certificate: file("crt"), key: file("key"), authorities, ..TlsFiles::default() };
     let connector =
         Connector::new(Certificates::load("tls", files, Clock::system())?, ServerCheck::Name, &[]);
     Ok(connector.connect(net::connect_host("127.0.0.1", port).await?, "127.0.0.1").await?)
@@ -131,6 +131,66 @@ async fn certificates_of_openssl_are_served_renewed_and_revoked() -> Result<()> 
     node.set_env("OTTLA__KAFKA__ADVERTISED_LISTENERS", "SSL://127.0.0.2:1");
     let (status, _, warnings) = node.run("config check").await?;
     ensure!(status.success() && warnings.contains("alternative name 127.0.0.2"), "{warnings}");
+    scratch.done();
+    Ok(())
+}
+
+/// A root of version 1 with a server and a client. A second client of version 1 is listed itself, and signs a third.
+const VERSION_1_CERTIFICATES: &str = r#"
+set -e
+printf '[req]\ndistinguished_name=p\n[p]\n' > ca.cnf; export OPENSSL_CONF=ca.cnf
+version_1=$($0 req -help 2>&1 | grep -o -- -x509v1 || echo -x509)
+for name in root tls ann pinned forged; do $0 ecparam -name prime256v1 -genkey -out $name.key; done
+for name in root pinned; do $0 req $version_1 -key $name.key -subj /CN=$name -out $name.crt; done
+$0 req -x509 -CA root.crt -CAkey root.key -key tls.key -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -out tls.crt
+$0 req $version_1 -CA root.crt -CAkey root.key -key ann.key -subj /CN=ann -out ann.crt
+$0 req $version_1 -CA pinned.crt -CAkey pinned.key -key forged.key -subj /CN=ann -out forged.crt
+cat root.crt pinned.crt > ca.crt
+"#;
+
+#[tokio::test]
+async fn a_root_of_version_1_signs_once_a_setting_names_it() -> Result<()> {
+    ottla_tests::isolate!(Light, "librdkafka");
+    let scratch = Scratch::new("tls-version-1")?;
+    let folder = scratch.path();
+    let mut openssl = Command::new("sh");
+    openssl.current_dir(folder).args(["-c", VERSION_1_CERTIFICATES]);
+    openssl.arg(tool("librdkafka/bin/openssl")?);
+    process::run(openssl, WITHIN).await?;
+    let port = ports::free()?;
+    let path = |name: &str| folder.join(name).display().to_string();
+    let list_topics = async |client: &str, flags: &str| {
+        let mut shell = script::shell(&format!(
+            "ottla topic list -b 127.0.0.1:{port} --tls-ca root.crt --tls-cert {client}.crt \
+             --tls-key {client}.key {flags}"
+        ))?;
+        shell.current_dir(folder);
+        process::output(shell, &[], WITHIN).await
+    };
+    let mut node = Ottla::new(&scratch, "ottla")?
+        .env("OTTLA__KAFKA__LISTENERS", &format!("SSL://127.0.0.1:{port}"))
+        .env("OTTLA__TLS__CERTIFICATE_FILE", &path("tls.crt"))
+        .env("OTTLA__TLS__KEY_FILE", &path("tls.key"))
+        .env("OTTLA__TLS__CA_FILE", &path("ca.crt"))
+        .env("OTTLA__TLS__CLIENT_AUTH", "required");
+    node.start().await?;
+    let refused = String::from_utf8(list_topics("ann", "").await?.stderr)?;
+    ensure!(refused.contains("version 1") && refused.contains("--tls-v1-ca"), "{refused}");
+    ensure!(!list_topics("ann", "--tls-v1-ca root.crt").await?.status.success());
+    node.stop().await?;
+    ensure!(node.log().contains("tls.v1_ca_file"), "the log does not name the setting");
+
+    node.set_env("OTTLA__TLS__V1_CA_FILE", &path("tls.crt"));
+    let (status, _, errors) = node.run("config check").await?;
+    ensure!(!status.success() && errors.contains("no self-signed certificate"), "{errors}");
+    node.set_env("OTTLA__TLS__V1_CA_FILE", &path("root.crt"));
+    node.start().await?;
+    for (client, is_trusted) in [("ann", true), ("pinned", true), ("forged", false)] {
+        let listed = list_topics(client, "--tls-v1-ca root.crt").await?;
+        ensure!(listed.status.success() == is_trusted, "{client}: {listed:?}");
+    }
+    node.succeed("cluster status").await?;
+    node.stop().await?;
     scratch.done();
     Ok(())
 }

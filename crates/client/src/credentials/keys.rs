@@ -59,6 +59,8 @@ client_properties! {
     Trust: Path = "ssl.truststore.location" | "ssl.ca.location" | "tls.ca";
     TrustPassword: Secret = "ssl.truststore.password";
     TrustPem: Text = "ssl.truststore.certificates" | "ssl.ca.pem";
+    V1Roots: Path = "tls.v1.ca";
+    V1RootsPem: Text = "tls.v1.ca.pem";
     NameCheck: Text = "ssl.endpoint.identification.algorithm";
     KeyStore: Path = "ssl.keystore.location";
     KeyStorePassword: Secret = "ssl.keystore.password";
@@ -109,6 +111,7 @@ impl ClientProperty {
             Token | TokenFile | TokenUrl => &[User, Mechanism, Token, TokenFile, TokenUrl],
             Protocol => &[Tls],
             Trust | TrustPem => &[Trust, TrustPem],
+            V1Roots | V1RootsPem => &[V1Roots, V1RootsPem],
             KeyStore => &[Certificate, CertificatePem, Key, KeyPem],
             Certificate | CertificatePem => &[KeyStore, Certificate, CertificatePem],
             Key | KeyPem => &[Key, KeyPem],

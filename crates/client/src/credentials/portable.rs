@@ -42,6 +42,7 @@ impl ClientOptions {
         let pem = certificates_of(self)?;
         let contents = [
             (Key::TrustPem, pem.authorities),
+            (Key::V1RootsPem, pem.v1_roots),
             (Key::CertificatePem, pem.certificate),
             (Key::KeyPem, pem.key),
         ];
@@ -52,6 +53,7 @@ impl ClientOptions {
             Key::PasswordFile,
             Key::TokenFile,
             Key::Trust,
+            Key::V1Roots,
             Key::KeyStore,
             Key::Certificate,
             Key::Key,

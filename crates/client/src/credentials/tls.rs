@@ -80,6 +80,8 @@ pub(super) fn certificates_of(options: &ClientOptions) -> Result<TlsPem, Failure
     let mut pem = identity(options)?;
     pem.authorities =
         file_or_value(options, [ClientProperty::Trust, ClientProperty::TrustPem], trust)?;
+    pem.v1_roots =
+        file_or_value(options, [ClientProperty::V1Roots, ClientProperty::V1RootsPem], trust)?;
     Ok(pem)
 }
 
@@ -130,6 +132,9 @@ fn lend(node: &Config, pem: &mut TlsPem) -> Option<Arc<Certificates>> {
     if pem.authorities.is_none() {
         pem.authorities =
             authorities.into_iter().chain(certificate.clone()).reduce(|a, b| [a, b].concat());
+    }
+    if pem.v1_roots.is_none() {
+        pem.v1_roots = read(node.tls.v1_ca_file.as_deref(), None);
     }
     let key = read(node.tls.key_file.as_deref(), Some(""));
     let own = TlsPem { certificate: certificate.clone(), key: key.clone(), ..TlsPem::default() };

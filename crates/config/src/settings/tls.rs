@@ -17,6 +17,9 @@ section! {
         key_file: Option<PathBuf> = "";
         /// The authorities that sign the certificates of clients and other nodes.
         ca_file: Option<PathBuf> = "";
+        /// Self-signed certificates of X.509 version 1 that are authorities. That version cannot say
+        /// `CA:TRUE`. Each must also be in `ca_file` or `rpc.ca_file`.
+        v1_ca_file: Option<PathBuf> = "";
         /// Certificate revocation lists. A revoked certificate is refused, and its connections are
         /// closed.
         crl_file: Option<PathBuf> = "";

@@ -33,6 +33,7 @@ impl NodeTlsOptions {
             certificate: rpc.certificate_file.clone().or_else(|| tls.certificate_file.clone()),
             key: rpc.key_file.clone().or_else(|| tls.key_file.clone()),
             authorities: rpc.ca_file.clone().or_else(|| tls.ca_file.clone()),
+            v1_roots: tls.v1_ca_file.clone(),
             revocations: rpc.crl_file.clone().or(inherited_crl),
         };
         let has_own_files =

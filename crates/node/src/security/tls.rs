@@ -60,8 +60,13 @@ impl TlsOptions {
             certificate: tls.certificate_file.clone(),
             key: tls.key_file.clone(),
             authorities: tls.ca_file.clone(),
+            v1_roots: tls.v1_ca_file.clone().filter(|_| tls.ca_file.is_some()),
             revocations: tls.crl_file.clone(),
         };
+        require!(
+            tls.v1_ca_file.is_none() || tls.ca_file.is_some() || config.rpc.ca_file.is_some(),
+            "tls.v1_ca_file needs tls.ca_file or rpc.ca_file, which must list its roots too"
+        );
         if files == TlsFiles::default() {
             return Ok(None);
         }

@@ -51,6 +51,7 @@ fn is_of_transport(setting: &SettingInfo) -> bool {
     matches!(
         (setting.section, setting.key),
         ("tls" | "rpc", "certificate_file" | "key_file" | "ca_file" | "crl_file")
+            | ("tls", "v1_ca_file")
             | ("rpc", "tls" | "allowed_names")
     )
 }

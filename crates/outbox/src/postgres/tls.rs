@@ -101,6 +101,7 @@ impl DatabaseTls {
             key: read("sslkey", &self.key)?,
             authorities: read("sslrootcert", &self.authorities)?,
             revocations: read("sslcrl", &self.revocations)?,
+            v1_roots: None,
         };
         let certificates = Certificates::from_pem(pem, Clock::system()).map_err(|error| {
             OutboxError::usage(format!("the TLS files of the database are invalid: {error}"))

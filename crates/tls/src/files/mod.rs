@@ -14,7 +14,7 @@ pub(crate) use identity::OwnIdentity;
 pub use sections::pem;
 
 use crate::limits;
-use crate::x509::{RevokedSerials, TrustedPeers};
+use crate::x509::{PeerCertificate, RevokedSerials, TrustedPeers};
 
 /// The paths of the files. One file may have several roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub struct TlsFiles {
     pub key: Option<PathBuf>,
     /// The authorities that sign the certificates of peers.
     pub authorities: Option<PathBuf>,
+    /// The roots of X.509 version 1 among `authorities` that may sign.
+    pub v1_roots: Option<PathBuf>,
     /// Certificate revocation lists.
     pub revocations: Option<PathBuf>,
 }
@@ -57,6 +59,8 @@ pub struct TlsPem {
     pub key: Option<Vec<u8>>,
     /// The authorities that sign the certificates of peers.
     pub authorities: Option<Vec<u8>>,
+    /// The roots of X.509 version 1 among `authorities` that may sign.
+    pub v1_roots: Option<Vec<u8>>,
     /// Certificate revocation lists.
     pub revocations: Option<Vec<u8>>,
 }
@@ -117,8 +121,8 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 pub(crate) struct PemFiles {
     /// The certificate and its key.
     pub own: [Option<PemFile>; 2],
-    /// The authorities and the revocation lists.
-    pub trust: [Option<PemFile>; 2],
+    /// The authorities, their roots of version 1, and the revocation lists.
+    pub trust: [Option<PemFile>; 3],
 }
 
 impl PemFiles {
@@ -129,7 +133,11 @@ impl PemFiles {
         };
         Self {
             own: [read("certificate", &files.certificate), read("key", &files.key)],
-            trust: [read("ca", &files.authorities), read("crl", &files.revocations)],
+            trust: [
+                read("ca", &files.authorities),
+                files.v1_roots.as_ref().map(|path| PemFile::read("tls.v1_ca_file", path)),
+                read("crl", &files.revocations),
+            ],
         }
     }
 
@@ -141,6 +149,7 @@ impl PemFiles {
             own: [file("the certificate", pem.certificate), file("the private key", pem.key)],
             trust: [
                 file("the trusted certificates", pem.authorities),
+                file("the roots of version 1", pem.v1_roots),
                 file("the revocation list", pem.revocations),
             ],
         }
@@ -157,16 +166,33 @@ impl PemFiles {
 
     /// The authorities that the files name, with their revocations.
     pub fn trusted(&self, now: TimestampMs) -> Result<Option<TrustedPeers>, CertificateError> {
-        let (authorities, revocations) = match &self.trust {
-            [Some(authorities), revocations] => (authorities, revocations),
-            [None, Some(list)] => return Err(list.error("a revocation list needs a CA file")),
-            [None, None] => return Ok(None),
+        let [authorities, v1_roots, revocations] = &self.trust;
+        let authorities = match (authorities, revocations) {
+            (Some(authorities), _) => authorities,
+            (None, Some(list)) => return Err(list.error("a revocation list needs a CA file")),
+            (None, None) => return Ok(None),
         };
+        let v1_roots = v1_roots.as_ref().map(|file| file.parse(parse_v1_roots));
+        let v1_roots = v1_roots.transpose()?.unwrap_or_default();
         let revoked = revocations.as_ref().map(|file| {
             file.parse(|bytes| RevokedSerials::parse(&sections::revocation_lists(bytes)?))
         });
         let revoked = revoked.transpose()?.unwrap_or_default();
-        let parse = |bytes: &[u8]| TrustedPeers::new(sections::certificates(bytes)?, revoked, now);
+        let parse = |bytes: &[u8]| {
+            TrustedPeers::new(sections::certificates(bytes)?, &v1_roots, revoked, now)
+        };
         authorities.parse(parse).map(Some)
     }
+}
+
+/// The roots of version 1 in a file, which may have other certificates too.
+fn parse_v1_roots(bytes: &[u8]) -> Result<Vec<PeerCertificate>, String> {
+    let mut roots = PeerCertificate::parse_each(&sections::certificates(bytes)?)?;
+    roots.retain(PeerCertificate::is_v1_root);
+    if roots.is_empty() {
+        return Err("it has no self-signed certificate of X.509 version 1; a certificate of \
+                    version 3 needs basicConstraints=CA:TRUE instead"
+            .to_owned());
+    }
+    Ok(roots)
 }

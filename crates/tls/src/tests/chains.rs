@@ -43,7 +43,8 @@ fn chain([root, middle, client]: [Edit; 3]) -> [CertificateDer<'static>; 3] {
 
 /// `ok`, or the refusal.
 fn verdict([root, middle, client]: [CertificateDer<'static>; 3]) -> String {
-    let trusted = TrustedPeers::new(vec![root], RevokedSerials::default(), TimestampMs(0)).unwrap();
+    let trusted =
+        TrustedPeers::new(vec![root], &[], RevokedSerials::default(), TimestampMs(0)).unwrap();
     let rest = [middle];
     let peer = PeerCertificate::parse_chain(&client, &rest).unwrap();
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_secs(NOW));

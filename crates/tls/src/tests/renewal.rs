@@ -86,7 +86,7 @@ async fn a_swap_of_a_linked_folder_renews_the_certificate_and_the_authorities() 
     let old_client = publish("old");
     let [certificate, key, authorities] =
         ["a.crt", "a.key", "a-ca.crt"].map(|name| Some(folder.path().join("data").join(name)));
-    let node = Following::start(TlsFiles { certificate, key, authorities, revocations: None });
+    let node = Following::start(TlsFiles { certificate, key, authorities, ..TlsFiles::default() });
     let now = node.certificates.time().current_time().unwrap();
     let before = node.certificates.trusted().unwrap();
     before.verify(&old_client, &[], crate::PeerUsage::Client, now).unwrap();

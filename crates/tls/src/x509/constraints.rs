@@ -14,13 +14,13 @@ pub(super) fn is_authority(x509: &X509Certificate<'_>) -> bool {
     is_marked && usage.is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
 }
 
-/// Checks a path from the peer's certificate to a listed authority.
+/// Checks a path from the peer's certificate to a listed one. The caller knows that the last one is an authority.
 pub(super) fn check_path(path: &[&[u8]]) -> Result<(), webpki::Error> {
     let parsed = path.iter().map(|der| X509Certificate::from_der(der).map(|(_, x509)| x509));
     let path: Vec<_> = parsed.collect::<Result<_, _>>().map_err(|_| webpki::Error::BadDer)?;
     for (position, authority) in path.iter().enumerate().skip(1) {
         let below = &path[..position];
-        if !is_authority(authority) {
+        if position + 1 < path.len() && !is_authority(authority) {
             return Err(webpki::Error::EndEntityUsedAsCa);
         }
         let basic = authority.basic_constraints().ok().flatten();

@@ -40,6 +40,7 @@ pub struct PeerCertificate {
     may_be_client: bool,
     /// Whether it may sign certificates.
     is_authority: bool,
+    is_version_1: bool,
     /// The key of the CA file's entry that has vouched for it.
     trusted_key: OnceLock<Vec<u8>>,
     not_before: TimestampMs,
@@ -68,6 +69,7 @@ impl PeerCertificate {
                 .as_ref()
                 .is_none_or(|usage| usage.value.client_auth || usage.value.any),
             is_authority: constraints::is_authority(&x509),
+            is_version_1: x509.version() == x509_parser::x509::X509Version::V1,
             trusted_key: OnceLock::new(),
             not_before: time(x509.validity().not_before),
             not_after: time(x509.validity().not_after),
@@ -110,6 +112,11 @@ impl PeerCertificate {
     /// The issuer, in the same form.
     pub fn issuer(&self) -> &str {
         &self.serial.issuer
+    }
+
+    /// Whether it is its own issuer, and of version 1. That version cannot say whether its holder is an authority.
+    pub(crate) fn is_v1_root(&self) -> bool {
+        self.is_version_1 && self.subject == self.serial.issuer
     }
 
     /// The host names among its subject alternative names.

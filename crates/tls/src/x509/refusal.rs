@@ -13,6 +13,12 @@ pub(super) enum PathRefusal {
     )]
     ListedWithoutAuthority(String),
     #[error(
+        "is not trusted: its issuer {0:?} is listed, but is of X.509 version 1, which cannot say \
+         CA:TRUE; if it is an authority, name its file in tls.v1_ca_file on a node, or with \
+         --tls-v1-ca in a command"
+    )]
+    UnnamedV1Root(String),
+    #[error(
         "is not trusted: an issuer in its chain is no authority; an authority needs \
          basicConstraints=CA:TRUE, and keyCertSign if it has a key usage"
     )]

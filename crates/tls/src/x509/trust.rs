@@ -1,7 +1,9 @@
 //! The decision to trust a peer's certificate (RFC 5280, section 6).
 //!
 //! The CA file lists authorities and single certificates. Only an authority signs: any other certificate vouches for
-//! itself alone. webpki builds and validates each path, from copies that it can read (`reduced`). `constraints` has the
+//! itself alone. A root of version 1 cannot say which it is, so it is an authority only if the operator names it as one.
+//!
+//! webpki builds and validates each path, from copies that it can read (`reduced`). `constraints` has the
 //! rules that it lacks.
 
 use std::collections::BTreeSet;
@@ -48,10 +50,14 @@ pub(crate) struct TrustedPeers {
 impl TrustedPeers {
     pub fn new(
         all: Vec<CertificateDer<'static>>,
+        v1_roots: &[PeerCertificate],
         revoked: RevokedSerials,
         now: TimestampMs,
     ) -> Result<Self, String> {
-        let all = PeerCertificate::parse_each(&all)?;
+        let mut all = PeerCertificate::parse_each(&all)?;
+        for listed in &mut all {
+            listed.is_authority |= v1_roots.iter().any(|root| root.der == listed.der);
+        }
         if let Some(last) =
             all.iter().max_by_key(|one| one.not_after).filter(|last| last.is_expired(now))
         {
@@ -65,6 +71,11 @@ impl TrustedPeers {
     pub fn of_system() -> Self {
         let all = rustls_native_certs::load_native_certs().certs;
         let all = all.iter().filter_map(|der| PeerCertificate::parse(der));
+        // The system lists nothing but authorities.
+        let all = all.map(|one| PeerCertificate {
+            is_authority: one.is_authority || one.is_v1_root(),
+            ..one
+        });
         Self::of(all.collect(), RevokedSerials::default())
     }
 
@@ -189,6 +200,9 @@ impl TrustedPeers {
             peer.chain.iter().chain([&peer.serial]).any(|below| below.issuer == one.subject)
         };
         match self.listed.iter().filter(is_issuer).find(|one| !one.is_authority) {
+            Some(listed) if error == webpki::Error::UnknownIssuer && listed.is_v1_root() => {
+                PathRefusal::UnnamedV1Root(listed.subject.clone()).into()
+            }
             Some(listed) if error == webpki::Error::UnknownIssuer => {
                 PathRefusal::ListedWithoutAuthority(listed.subject.clone()).into()
             }

@@ -23,7 +23,7 @@ const NAMESPACE: &str = "namespace";
 pub const PROFILE_VARIABLE: &str = "OTTLA_PROFILE";
 
 /// The flags of single options: name, key, value and help. One without help is hidden.
-const OPTIONS: [(&str, ClientProperty, &str, &str); 10] = [
+const OPTIONS: [(&str, ClientProperty, &str, &str); 11] = [
     (
         "user",
         ClientProperty::User,
@@ -61,6 +61,12 @@ const OPTIONS: [(&str, ClientProperty, &str, &str); 10] = [
         ClientProperty::Trust,
         "FILE",
         "Trusted certificates in PEM, PKCS#12 or JKS; turns TLS on",
+    ),
+    (
+        "tls-v1-ca",
+        ClientProperty::V1Roots,
+        "FILE",
+        "Trusted roots of X.509 version 1 that are authorities. That version cannot say CA:TRUE",
     ),
     ("tls-cert", ClientProperty::Certificate, "FILE", "Client certificate in PEM; turns TLS on"),
     ("tls-key", ClientProperty::Key, "FILE", "Private key of the client certificate, in PEM"),
@@ -108,7 +114,7 @@ impl LoginFlags {
 }
 
 /// The variables, each named after its flag.
-const VARIABLES: [&str; 13] = [
+const VARIABLES: [&str; 14] = [
     "OTTLA_NAMESPACE",
     "OTTLA_USER",
     "OTTLA_PASSWORD_FILE",
@@ -118,6 +124,7 @@ const VARIABLES: [&str; 13] = [
     "OTTLA_SASL_MECHANISM",
     "OTTLA_SECURITY_PROTOCOL",
     "OTTLA_TLS_CA",
+    "OTTLA_TLS_V1_CA",
     "OTTLA_TLS_CERT",
     "OTTLA_TLS_KEY",
     "OTTLA_COMMAND_CONFIG",
