@@ -3,6 +3,8 @@
 //! Lists the brokers, the cluster id and a controller. Only the brokers' endpoint type is served:
 //! the controllers have no Kafka listener. As in Kafka, only the authorized operations need a right.
 //!
+//! Ottla's commands can ask in a tagged field whether the cluster has namespaces.
+//!
 //! - v0: KIP-700.
 //! - v1: endpoint type (KIP-919).
 //! - v2: fenced brokers (KIP-1073), which no broker here knows.
@@ -17,6 +19,7 @@ use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::{Caller, Service, ServiceError};
 use ottla_wire::apis::ApiKey;
+use ottla_wire::codec::{HAS_NAMESPACES, TaggedFields, WANTS_NAMESPACES};
 
 use super::Handler;
 use super::metadata::controller;
@@ -56,6 +59,12 @@ async fn handle(
             .with_error_code(error.code())
             .with_error_message(Some(StrBytes::from_static_str(message)));
     }
+    let mut own_fields = TaggedFields::new();
+    if WANTS_NAMESPACES.get(&request.unknown_tagged_fields) == 1
+        && let Ok(has_namespaces) = service.has_namespaces().await
+    {
+        own_fields.extend([HAS_NAMESPACES.with(has_namespaces)]);
+    }
     let listener = &*caller.listener;
     let placement = service.placement(listener);
     let brokers = placement.brokers();
@@ -75,6 +84,7 @@ async fn handle(
         .with_controller_id(controller(brokers))
         .with_brokers(brokers.iter().filter_map(one).collect())
         .with_cluster_authorized_operations(operations)
+        .with_unknown_tagged_fields(own_fields)
 }
 
 impl ApiResponse for DescribeClusterResponse {

@@ -64,7 +64,7 @@ fn is_refusal(answer: &HttpAnswer) -> bool {
 impl NodeClient {
     /// The node with this admin listener.
     pub fn new(context: &Arc<ClientContext>, address: HostPort) -> Self {
-        let namespace = context.security.namespace.clone();
+        let namespace = context.security.namespace.name().cloned();
         Self { address, context: Arc::clone(context), namespace, answer_within: ANSWER_TIMEOUT }
     }
 

@@ -69,7 +69,7 @@ impl KafkaClient {
         context: &Arc<ClientContext>,
         brokers: &[HostPort],
     ) -> Result<Self, Failure> {
-        Self::connect_within(context, brokers, context.security.namespace.as_ref()).await
+        Self::connect_within(context, brokers, context.security.namespace.name()).await
     }
 
     /// The same for another namespace. `None`: that of the user or the listener.
@@ -114,6 +114,17 @@ impl KafkaClient {
                 Ok(cluster.is_some_and(|cluster| namespace.owns_cluster_id(cluster)))
             }
         }
+    }
+
+    /// Whether the broker knows no namespaces, like Apache Kafka. Any other one closes the connection when a client
+    /// names a namespace that does not exist.
+    pub(crate) async fn ignores_namespaces(mut self) -> bool {
+        let absent = NamespaceName::new("ottla-probe-for-namespaces").expect("the name is legal");
+        self.namespace = Some(absent.clone());
+        self.brokers().await.is_ok_and(|metadata| {
+            let cluster = metadata.cluster_id.as_deref().and_then(ClusterId::parse);
+            !cluster.is_some_and(|cluster| absent.owns_cluster_id(cluster))
+        })
     }
 
     async fn connect_to_first(

@@ -22,6 +22,7 @@ mod handshake;
 pub mod http;
 pub mod kafka;
 pub mod limits;
+pub mod namespace_choice;
 pub mod namespaces;
 pub mod ports;
 pub mod quotas;

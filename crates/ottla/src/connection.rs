@@ -4,6 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_client::context::ClientContext;
 use ottla_client::credentials::ConnectionSecurity;
+use ottla_client::failure::Failure;
+use ottla_operations::{ClusterAccess, OperationError};
 
 use crate::deadline::DEADLINE;
 use crate::output::print_error;
@@ -21,9 +23,16 @@ pub fn context() -> Arc<ClientContext> {
 }
 
 /// The beginning of the stored names in the command's namespace; empty without one.
-pub fn stored_prefix() -> String {
-    let context = context();
-    context.security.namespace.as_ref().map_or("", |namespace| namespace.prefix()).to_owned()
+///
+/// # Errors
+/// When the control plane does not answer, or `OTTLA_NAMESPACE` is no valid name.
+pub async fn stored_prefix<S>(access: &ClusterAccess<S>) -> Result<String, Failure> {
+    let namespace = &context().security.namespace;
+    if namespace.is_undecided() {
+        let tables = access.security_tables().await.map_err(OperationError::from)?;
+        namespace.decide(Some(tables.has_named_namespaces()), print_error)?;
+    }
+    Ok(namespace.name().map_or("", |name| name.prefix()).to_owned())
 }
 
 fn with_security(security: ConnectionSecurity) -> Arc<ClientContext> {

@@ -172,3 +172,43 @@ async fn denials_and_quotas_for_names_with_a_comma_are_stored_with_a_warning() -
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn the_variable_is_ignored_until_the_cluster_has_a_namespace() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("tenants-variable")?;
+    let site = TenantSite::start(&scratch).await?;
+    let setup =
+        "ottla topic create outer --partitions 1; ottla namespace alter default --set groups=9
+        ottla user create rita --new-password-file password
+        ottla acl create --allow-principal rita --operation describe --topic outer
+        OTTLA_NAMESPACE=kafka-prod ottla profile create exported";
+    site.run(setup, 0).await?;
+    let admin = site.node.admin();
+    for value in ["kafka-prod", "Not_A_Name"] {
+        for command in [
+            "ottla topic describe outer",
+            "as rita ottla topic describe outer",
+            &format!("ottla topic describe outer --admin {admin}"),
+            "ottla topic describe outer --storage",
+            "ottla alias list",
+            "ottla schema list",
+            "ottla export",
+        ] {
+            let line = format!("export OTTLA_NAMESPACE={value}; {command} 2>&1");
+            site.says(&line, 0, &format!("warning: OTTLA_NAMESPACE={value} is ignored")).await?;
+        }
+    }
+    site.lists("ottla topic list --profile exported", &["outer"]).await?;
+    site.says("OTTLA_NAMESPACE=a ottla topic list --namespace b", 4, "no namespace b").await?;
+
+    site.run("ottla namespace create red", 0).await?;
+    site.lists("OTTLA_NAMESPACE=red ottla topic list", &[]).await?;
+    site.says("OTTLA_NAMESPACE=rde ottla topic delete outer --yes", 4, "no namespace rde").await?;
+    site.says("OTTLA_NAMESPACE=Red ottla topic delete outer --yes", 2, "OTTLA_NAMESPACE=Red")
+        .await?;
+    site.says("OTTLA_NAMESPACE=Red ottla topic purge outer", 2, "OTTLA_NAMESPACE=Red").await?;
+    site.lists("ottla topic list", &["outer"]).await?;
+    scratch.done();
+    Ok(())
+}

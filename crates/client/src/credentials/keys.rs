@@ -39,6 +39,7 @@ client_properties! {
     Admin: Text = "admin.hosts";
     ClientId: Text = "client.id";
     Namespace: Text = "ottla.namespace";
+    IsNamespaceOptional: Text = "ottla.namespace.optional";
     Protocol: Text = "security.protocol";
     Tls: Text = "tls.enabled";
     AdminTls: Text = "admin.tls.enabled";
@@ -109,6 +110,7 @@ impl ClientProperty {
             User => &[Token, TokenFile, TokenUrl],
             Password | PasswordFile => &[Password, PasswordFile],
             Token | TokenFile | TokenUrl => &[User, Mechanism, Token, TokenFile, TokenUrl],
+            Namespace => &[IsNamespaceOptional],
             Protocol => &[Tls],
             Trust | TrustPem => &[Trust, TrustPem],
             V1Roots | V1RootsPem => &[V1Roots, V1RootsPem],

@@ -16,9 +16,10 @@ mod tls;
 mod token;
 
 use ottla_config::Config;
-use ottla_model::{HostPort, NamespaceName, SaslMechanism, SecurityProtocol, is_loopback};
+use ottla_model::{HostPort, SaslMechanism, SecurityProtocol, is_loopback};
 
 use crate::failure::Failure;
+use crate::namespace_choice::NamespaceChoice;
 
 pub use keys::ClientProperty;
 pub use login::{ClientLogin, SecretPrompts};
@@ -44,8 +45,8 @@ pub struct ConnectionSecurity {
     pub login: Option<ClientLogin>,
     /// The client id of Kafka requests, in place of the default.
     pub client_id: Option<String>,
-    /// The namespace that requests act within. `None`: that of the user or the listener.
-    pub namespace: Option<NamespaceName>,
+    /// The namespace that the options name.
+    pub namespace: NamespaceChoice,
     /// The profile in use.
     pub profile: Option<String>,
     /// Whether all given addresses are on other machines, so that a loopback address is not the target's.
@@ -77,8 +78,6 @@ impl ConnectionSecurity {
         let has_admin_tls = has_admin_tls.unwrap_or(has_kafka_tls || has_files || has_certificate);
         let tls = (has_kafka_tls || has_admin_tls).then(|| TlsClient::new(options, node));
         let tls = tls.transpose()?;
-        let namespace = options.get(ClientProperty::Namespace).map(NamespaceName::new).transpose();
-        let namespace = namespace.map_err(|error| Failure::of_usage(&error.to_string()))?;
         Ok(Self {
             kafka_tls: tls.clone().filter(|_| has_kafka_tls),
             admin_tls: tls.filter(|_| has_admin_tls),
@@ -86,7 +85,7 @@ impl ConnectionSecurity {
             mechanism: options.named(ClientProperty::Mechanism, SaslMechanism::ALL)?,
             login,
             client_id: options.get(ClientProperty::ClientId).map(str::to_owned),
-            namespace,
+            namespace: NamespaceChoice::of(options)?,
             registry: RegistryClientOptions::of(options),
             ..Self::default()
         })

@@ -130,7 +130,7 @@ impl RegistryClient {
         let security = &context.security;
         for url in &mut urls {
             url.has_tls.get_or_insert(security.admin_tls.is_some());
-            security.namespace.iter().for_each(|namespace| url.enter(namespace));
+            security.namespace.name().into_iter().for_each(|namespace| url.enter(namespace));
         }
         let has_tls = urls.iter().any(|url| url.has_tls == Some(true));
         let tls = has_tls.then(|| options.tls(security.admin_tls.as_ref())).transpose()?;

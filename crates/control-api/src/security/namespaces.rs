@@ -23,6 +23,11 @@ impl SecuritySnapshot {
         self.namespaces.values()
     }
 
+    /// Whether there is a namespace besides `default`, which has an entry once it has limits.
+    pub fn has_named_namespaces(&self) -> bool {
+        self.namespaces().any(|entry| !entry.name.is_default())
+    }
+
     /// Whether there is any such entry.
     pub fn has_namespaces(&self) -> bool {
         !self.namespaces.is_empty()

@@ -153,7 +153,7 @@ impl<S> ClusterAccess<S> {
     }
 
     /// The security tables, which have the aliases.
-    pub(crate) async fn security_tables(&self) -> Result<Arc<SecuritySnapshot>, CallError> {
+    pub async fn security_tables(&self) -> Result<Arc<SecuritySnapshot>, CallError> {
         let store = SecurityStore::default();
         let following = Box::pin(store.follow(Arc::clone(&self.control), Random::system()));
         tokio::select! {

@@ -128,7 +128,7 @@ impl AliasStep {
     ) -> Option<String> {
         let Self::Create(alias) = self else { return None };
         let owner = NamespaceName::new(alias.from.as_ref()?).ok()?;
-        let of_command = client.context().security.namespace.clone().unwrap_or_default();
+        let of_command = client.context().security.namespace.name().cloned().unwrap_or_default();
         let entry = declared.namespaces.as_ref().map(|namespaces| namespaces.get(&owner));
         let lists = match owner == of_command {
             true => Some(declared),

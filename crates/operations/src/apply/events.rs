@@ -39,7 +39,7 @@ pub async fn export_events(
     client: &mut ClusterClient,
     manifest: &mut Manifest,
 ) -> Result<(), Failure> {
-    if client.context().security.namespace.is_none() {
+    if client.context().security.namespace.name().is_none() {
         manifest.events = are_events_on(client).await?.then_some(true);
     }
     Ok(())

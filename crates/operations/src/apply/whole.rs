@@ -78,12 +78,14 @@ struct StageDraft<'a> {
 impl<'a> WholePlan<'a> {
     /// Plans the way to the declared state.
     pub async fn new(client: &mut ClusterClient, input: ApplyInput<'a>) -> Result<Self, Failure> {
-        if input.declared.namespaces.is_some() && client.context().security.namespace.is_some() {
+        if input.declared.namespaces.is_some()
+            && client.context().security.namespace.name().is_some()
+        {
             return Err(Failure::of_usage(
                 "the files declare namespaces, which are not inside one; unset --namespace",
             ));
         }
-        if input.declared.events.is_some() && client.context().security.namespace.is_some() {
+        if input.declared.events.is_some() && client.context().security.namespace.name().is_some() {
             return Err(Failure::of_usage(
                 "the files declare events, whose switch is for all namespaces; unset --namespace",
             ));
@@ -223,7 +225,7 @@ impl<'a> StageDraft<'a> {
         });
         let Some(admin) = input.admin.filter(|_| needs_operator) else { return Ok(()) };
         // Inside a namespace, the list does not show who asks.
-        let is_inside = client.context().security.namespace.is_some();
+        let is_inside = client.context().security.namespace.name().is_some();
         if !is_inside && !is_operators(&admin.namespaces().await?) {
             let reason = "only an operator of the cluster changes namespaces and their limits, or \
                           shares a topic; remove `namespaces` and aliases with `from`";
@@ -268,7 +270,7 @@ impl<'a> StageDraft<'a> {
         declared: &Declared,
         prunes: bool,
     ) -> Result<(), Failure> {
-        let of_command = client.context().security.namespace.clone().unwrap_or_default();
+        let of_command = client.context().security.namespace.name().cloned().unwrap_or_default();
         let own = namespace.unwrap_or(&of_command);
         let mut changes = AliasChanges::new(declared, own, admin.aliases().await?, prunes);
         for step in &changes.additions {

@@ -136,7 +136,7 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
     if !Box::pin(is_ottla(address)).await? {
         return Ok(manifest);
     }
-    let is_inside = client.context().security.namespace.is_some();
+    let is_inside = client.context().security.namespace.name().is_some();
     if !is_inside {
         let added =
             async { export_links(&LinkClient::new(address.admin().await?), &mut manifest).await };

@@ -234,7 +234,7 @@ async fn run(cluster: &NodeAddress, options: &RelayOptions) -> Result<(), Failur
 /// Waits until the brokers keep refusing the namespace of `--namespace`; `None` without one. To the library, that is an outage.
 async fn until_namespace_lost(brokers: &[HostPort]) -> Option<Failure> {
     let context = context();
-    context.security.namespace.as_ref()?;
+    context.security.namespace.name()?;
     let mut refusals = 0;
     loop {
         match KafkaClient::connect(&context, brokers).await {

@@ -59,6 +59,10 @@ pub const WANTS_COUNTS: ExtraField = extra(10_100, 1, 0);
 /// Ottla's own tagged fields of a partition in that response: acquired, dead, redelivered and failed records.
 pub const DELIVERY_COUNTS: [ExtraField; 4] =
     [extra(10_101, 8, -1), extra(10_102, 8, -1), extra(10_103, 8, -1), extra(10_104, 8, -1)];
+/// Ottla's own tagged field in a request of DescribeCluster. It asks for [`HAS_NAMESPACES`].
+pub const WANTS_NAMESPACES: ExtraField = extra(10_106, 1, 0);
+/// Ottla's own tagged field in that response: 1 if the cluster has a namespace besides `default`, and 0 if not.
+pub const HAS_NAMESPACES: ExtraField = extra(10_107, 1, -1);
 
 impl ExtraField {
     /// Its value, or its default.

@@ -8,6 +8,7 @@ use ottla_client::address::ListenerSet;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::Failure;
 use ottla_client::kafka::KafkaClient;
+use ottla_client::namespace_choice::decide_namespace;
 use ottla_config::Config;
 use ottla_model::HostPort;
 use ottla_monitor::ClusterReport;
@@ -140,8 +141,11 @@ impl TargetArgs {
         }
     }
 
-    async fn listeners(&self) -> Result<ListenerSet, Failure> {
-        self.signed_in()?.find_listeners().await
+    /// Also decides whether `OTTLA_NAMESPACE` applies.
+    pub(super) async fn listeners(&self) -> Result<ListenerSet, Failure> {
+        let listeners = self.signed_in()?.find_listeners().await?;
+        Box::pin(decide_namespace(&context(), &listeners)).await?;
+        Ok(listeners)
     }
 
     async fn find_listeners(&self) -> Result<ListenerSet, Failure> {

@@ -209,6 +209,9 @@ impl FromArgMatches for LoginFlags {
                 None => {}
             }
         }
+        if args.variables.get(ClientProperty::Namespace).is_some() {
+            args.variables.set(ClientProperty::IsNamespaceOptional, "true");
+        }
         // A protocol without TLS in a weaker source must not leave a certificate flag unused.
         let has_files = ClientProperty::TLS.iter().any(|key| args.flags.get(*key).is_some());
         let chooses =

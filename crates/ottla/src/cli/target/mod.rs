@@ -152,7 +152,7 @@ impl TargetArgs {
 /// Writes to standard error, so that the result of a command stays what scripts expect.
 fn print_target(cluster: Option<&str>, place: &str) {
     let cluster = cluster.map_or("the cluster".to_owned(), |id| format!("cluster {id}"));
-    let cluster = match &context().security.namespace {
+    let cluster = match context().security.namespace.name() {
         Some(namespace) => format!("namespace {namespace}, {cluster}"),
         None => cluster,
     };

@@ -64,6 +64,15 @@ impl RegistryFlag {
             let mut broker = Box::pin(address.broker()).await?;
             return Box::pin(AdvertisedRegistry::ask(&mut broker)).await?.connect().await;
         }
+        let namespace = &context().security.namespace;
+        if namespace.is_undecided() {
+            let target = address.as_target().signed_in()?;
+            match target.given_addresses() {
+                Some(_) => drop(Box::pin(target.listeners()).await?),
+                // The default addresses need not be those of the registry's cluster.
+                None => namespace.decide(None, print_error)?,
+            }
+        }
         self.named_client(address)
     }
 

@@ -48,7 +48,7 @@ struct PurgeRun {
 /// Purges the cluster, and waits until that is done.
 pub fn purge(PurgeArgs { names, args }: &PurgeArgs) -> Result<(), Failure> {
     with_access(&args.target, Intent::Change, async |access, config| {
-        let prefix = stored_prefix();
+        let prefix = stored_prefix(access).await?;
         let names: Vec<String> = names.iter().map(|name| format!("{prefix}{name}")).collect();
         let all = access.topics().await?;
         let names = access.without_aliases(names, &all).await?;

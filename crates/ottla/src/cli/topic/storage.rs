@@ -19,7 +19,7 @@ pub fn describe_storage(
         let missing = || {
             Failure::new(format!("topic {name} does not exist")).with_kind(FailureKind::NotFound)
         };
-        let stored = format!("{}{name}", stored_prefix());
+        let stored = format!("{}{name}", stored_prefix(access).await?);
         let TopicStorageReport { levels, holders } =
             topic_storage(access, &stored).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {

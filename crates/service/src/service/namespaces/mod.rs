@@ -166,6 +166,11 @@ impl Service {
         Ok(visible.map(|entry| self.summary(entry)).collect())
     }
 
+    /// Whether the cluster has a namespace besides `default`, by the leader's tables. Needs no right.
+    pub async fn has_namespaces(&self) -> Result<bool, ServiceError> {
+        Ok(self.security.store.current().await?.has_named_namespaces())
+    }
+
     /// The caller as it acts within a namespace, with all rights there. Any other than its own needs ALTER on the
     /// cluster.
     pub fn enter_namespace(&self, caller: &Caller, name: &str) -> Result<Caller, ServiceError> {
