@@ -148,8 +148,15 @@ impl AclIndex {
         let literal = |name| self.0.acls_of(kind, PatternType::Literal, name);
         let wildcard =
             if name == AclBinding::WILDCARD { &[] } else { literal(AclBinding::WILDCARD) };
-        let patterns =
-            [literal(name), wildcard].into_iter().chain(self.0.acls_of_prefixes(kind, name));
+        // The prefixes of an escaped name are escaped too, unless they are too short to be reserved.
+        let typed = NamespaceName::unescaped(name);
+        let of_stored = self.0.acls_of_prefixes(kind, name).filter(move |acls| {
+            typed.is_none() || NamespaceName::unescaped(&acls[0].resource.name).is_some()
+        });
+        let of_typed =
+            typed.into_iter().flat_map(move |typed| self.0.acls_of_prefixes(kind, typed));
+        let of_typed = of_typed.filter(|acls| !NamespaceName::is_reserved(&acls[0].resource.name));
+        let patterns = [literal(name), wildcard].into_iter().chain(of_stored).chain(of_typed);
         patterns.filter(move |acls| {
             acls.first().is_some_and(|acl| acl.resource.name.starts_with(namespace))
         })

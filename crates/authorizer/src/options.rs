@@ -22,7 +22,7 @@ impl AuthorizerOptions {
 
     /// Whether a principal may do everything. No user of another namespace than `default` may.
     pub fn is_super_user(&self, principal: &Principal) -> bool {
-        self.super_users.contains(principal) && principal.is_in_default()
+        principal.is_in_default() && self.super_users.contains(&principal.local())
     }
 
     /// The names and values of both broker configs.

@@ -63,6 +63,7 @@ mod session_status;
 mod sessions;
 mod share;
 mod storage;
+pub mod stray_names;
 mod survey;
 mod sweep;
 mod tables;

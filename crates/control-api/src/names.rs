@@ -5,6 +5,8 @@
 //!
 //! * A client cannot name anything outside its scope, and lists leave that out. An id from outside is unknown.
 //! * The members of a group subscribe in the scope of that group.
+//! * A name of `default` that begins like a prefix is *reserved*. Its stored form is escaped, so it reaches no namespace.
+//!   Clients can use it only in a cluster that had such names before it had namespaces.
 //! * `__consumer_offsets` has that name in every scope, and shows the groups of the reader's scope.
 //!
 //! This module is here because the group coordinator needs it below the service layer.
@@ -22,8 +24,7 @@ use crate::initial_offsets_topic;
 use crate::security::{AliasEntry, QuotaEntity, QuotaName};
 use crate::view::TopicInfo;
 
-/// Stands before a reserved name that a client of `default` has typed. Nothing is ever stored under it, so a missed
-/// refusal reaches no namespace.
+/// Stands before the name of a topic outside a group's scope. No topic is stored under it.
 const NOWHERE: &str = "~ottla~default~";
 
 /// The principal of an ACL that applies to all users of the resource's namespace.
@@ -78,7 +79,11 @@ impl Deref for ClientTopic {
 
 /// The names of one namespace. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NameScope(Option<NamespaceName>);
+pub struct NameScope {
+    /// `None`: [`Self::STORED`].
+    namespace: Option<NamespaceName>,
+    allows_reserved: bool,
+}
 
 impl Default for NameScope {
     fn default() -> Self {
@@ -88,14 +93,21 @@ impl Default for NameScope {
 
 impl NameScope {
     /// The scope of `default`, whose names are stored as they are typed.
-    pub const ROOT: Self = Self(Some(NamespaceName::default_namespace()));
+    pub const ROOT: Self =
+        Self { namespace: Some(NamespaceName::default_namespace()), allows_reserved: false };
 
     /// The stored names of all namespaces, for names that come from the state. No client has this scope.
-    pub const STORED: Self = Self(None);
+    pub const STORED: Self = Self { namespace: None, allows_reserved: false };
 
     /// The scope of a namespace.
     pub fn of(namespace: &NamespaceName) -> Self {
-        Self(Some(namespace.clone()))
+        Self { namespace: Some(namespace.clone()), allows_reserved: false }
+    }
+
+    /// The same scope, in which clients of `default` can use reserved names or not.
+    #[must_use]
+    pub fn allowing_reserved(self, allows_reserved: bool) -> Self {
+        Self { allows_reserved: allows_reserved && self.is_default(), ..self }
     }
 
     /// The scope in which a principal names things.
@@ -105,12 +117,12 @@ impl NameScope {
 
     /// The scope that a stored name belongs to.
     pub fn of_stored(stored: &str) -> Self {
-        Self(Some(NamespaceName::of_stored(stored)))
+        Self { namespace: Some(NamespaceName::of_stored(stored)), allows_reserved: false }
     }
 
     /// Its namespace.
     pub fn namespace(&self) -> NamespaceName {
-        self.0.clone().unwrap_or_default()
+        self.namespace.clone().unwrap_or_default()
     }
 
     /// Whether its names have no prefix.
@@ -120,7 +132,12 @@ impl NameScope {
 
     /// Whether its clients cannot use a name, because it is the stored name of something in another namespace.
     pub fn is_reserved(&self, name: &str) -> bool {
-        *self == Self::ROOT && NamespaceName::is_reserved(name)
+        self.is_default() && !self.allows_reserved && NamespaceName::is_reserved(name)
+    }
+
+    /// Whether its clients can use reserved names, whose stored forms differ from the typed ones.
+    pub fn allows_reserved(&self) -> bool {
+        self.allows_reserved
     }
 
     /// The stored name of a client's name, which need not be legal.
@@ -131,7 +148,7 @@ impl NameScope {
     /// The name of a resource in ACLs. Unlike the stored name, that of `__consumer_offsets` has the prefix too.
     pub fn guarded<'a>(&self, name: &'a str) -> Cow<'a, str> {
         match self.prefix() {
-            "" if self.is_reserved(name) => format!("{NOWHERE}{name}").into(),
+            "" if self.is_default() => NamespaceName::escaped(name),
             "" => name.into(),
             prefix => format!("{prefix}{name}").into(),
         }
@@ -187,7 +204,7 @@ impl NameScope {
     pub fn group(&self, name: &ClientName) -> Option<GroupId> {
         match self.guarded(name.as_str()) {
             Cow::Borrowed(_) => Some(GroupId(Arc::clone(&name.0))),
-            Cow::Owned(_) if self.is_root() || name.as_str().is_empty() => None,
+            Cow::Owned(_) if self.is_reserved(name.as_str()) || name.as_str().is_empty() => None,
             Cow::Owned(stored) => Some(GroupId(stored.into())),
         }
     }
@@ -204,7 +221,7 @@ impl NameScope {
     /// A stored principal as a client sees it; `None` outside the scope.
     pub fn shown_principal(&self, stored: &Principal) -> Option<Principal> {
         self.without_prefix(stored.name())?;
-        Some(if self.is_root() { stored.clone() } else { stored.local() })
+        Some(if *self == Self::STORED { stored.clone() } else { stored.local() })
     }
 
     /// The stored form of a client's ACL. Its wildcards stand for the whole scope.
@@ -228,7 +245,7 @@ impl NameScope {
     pub fn shown_acl(&self, acl: &AclBinding) -> Option<AclBinding> {
         let AclResource { kind, pattern, ref name } = acl.resource;
         let name = self.without_prefix(name)?;
-        if self.is_root() {
+        if self.is_root() && !self.allows_reserved {
             return Some(acl.clone());
         }
         let resource = match name {
@@ -239,14 +256,21 @@ impl NameScope {
             },
             name => AclResource { kind, pattern, name: name.into() },
         };
-        Some(AclBinding { resource, principal: acl.principal.local(), ..acl.clone() })
+        let principal = match self.is_root() {
+            true => self.shown_principal(&acl.principal).unwrap_or_else(|| acl.principal.clone()),
+            false => acl.principal.local(),
+        };
+        Some(AclBinding { resource, principal, ..acl.clone() })
     }
 
     /// The stored form of the clients of a quota. The prefix alone stands for the default. `None` for a reserved name,
     /// and for an address in a namespace: connections are counted before their login.
     pub fn stored_quota(&self, entity: &QuotaEntity) -> Option<QuotaEntity> {
-        if self.is_root() {
-            return (!self.is_reserved(entity.scoped_name())).then(|| entity.clone());
+        if self.is_reserved(entity.scoped_name()) {
+            return None;
+        }
+        if self.is_root() && self.guarded(entity.scoped_name()) == entity.scoped_name() {
+            return Some(entity.clone());
         }
         with_scoped_name(entity, |name| match name.as_deref() {
             Some("") => None,
@@ -257,18 +281,25 @@ impl NameScope {
     /// The clients of a stored quota as a client sees them; `None` outside the scope.
     pub fn shown_quota(&self, stored: &QuotaEntity) -> Option<QuotaEntity> {
         let name = self.without_prefix(stored.scoped_name())?;
-        if self.is_root() {
+        if self.is_root() && name == stored.scoped_name() {
             return Some(stored.clone());
         }
         with_scoped_name(stored, |_| Some((!name.is_empty()).then(|| name.into())))
     }
 
     fn prefix(&self) -> &str {
-        self.0.as_ref().map_or("", NamespaceName::prefix)
+        self.namespace.as_ref().map_or("", NamespaceName::prefix)
+    }
+
+    fn is_default(&self) -> bool {
+        self.namespace.as_ref().is_some_and(NamespaceName::is_default)
     }
 
     fn without_prefix<'a>(&self, stored: &'a str) -> Option<&'a str> {
-        stored.strip_prefix(self.prefix()).filter(|_| !self.is_reserved(stored))
+        match self.is_default() && NamespaceName::is_reserved(stored) {
+            true => NamespaceName::unescaped(stored),
+            false => stored.strip_prefix(self.prefix()),
+        }
     }
 
     fn shown_topic(&self, stored: &TopicName) -> Option<ClientName> {
@@ -304,6 +335,23 @@ mod tests {
     use ottla_model::{AclOperation, AclPermission};
 
     use super::*;
+
+    #[test]
+    fn a_scope_that_allows_reserved_names_stores_them_outside_all_namespaces() {
+        let root = NameScope::ROOT.allowing_reserved(true);
+        for name in ["~ottla~red~g", "~ottla~default~g", "~ottla~default~~ottla~red~g"] {
+            let stored = root.group(&name.into()).unwrap();
+            assert!(NamespaceName::of_stored(stored.as_str()).is_default());
+            assert_eq!(root.shown(ResourceType::Group, stored.as_str()), Some(name));
+            assert_eq!(red().shown(ResourceType::Group, stored.as_str()), None);
+            let rule = acl(PatternType::Prefixed, name, name);
+            assert_eq!(root.shown_acl(&root.stored_acl(&rule)), Some(rule));
+            let user = QuotaEntity::User(Some(name.into()));
+            assert_eq!(root.shown_quota(&root.stored_quota(&user).unwrap()), Some(user));
+        }
+        assert_eq!(root.shown(ResourceType::Group, "~ottla~red~g"), None);
+        assert_eq!(red().allowing_reserved(true), red());
+    }
 
     const OFFSETS: &str = "__consumer_offsets";
 

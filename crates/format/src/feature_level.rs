@@ -40,6 +40,7 @@
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
 //! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, have namespaces, aliases and Streams groups, and let transactional ids own documents |
+//! | 16 | clusters in which every stored name with the prefix of a namespace belongs to that namespace |
 //!
 //! # Additions
 //!
@@ -50,7 +51,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(15);
+pub const NEWEST: FeatureLevel = FeatureLevel(16);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -130,6 +131,9 @@ pub const LONG_INLINE_FROM: FeatureLevel = FeatureLevel(15);
 /// From this level on, brokers spread the leaders of each topic evenly. Brokers that disagree would send clients back
 /// and forth.
 pub const EVEN_LEADERS_FROM: FeatureLevel = FeatureLevel(15);
+
+/// The raise to this level escapes the reserved names that releases without namespaces have stored.
+pub const ESCAPED_NAMES_FROM: FeatureLevel = FeatureLevel(16);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

@@ -1,5 +1,6 @@
 //! Namespaces: virtual clusters, each with a prefix before all its stored names.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
@@ -10,6 +11,8 @@ const NAME_BYTES_MAX: usize = 40;
 const DEFAULT: &str = "default";
 /// Begins a prefix. Groups, transactional ids and users can have any name, so this takes only names that are Ottla's own.
 const OPENING: &str = "~ottla~";
+/// Stands before a reserved name of `default` in its stored form, so that the name reaches no namespace.
+const ESCAPE: &str = "~ottla~default~";
 /// Ends a prefix. No topic name that a client types has it.
 const MARK: char = '~';
 /// The bits that the cluster id of a namespace shares with the real one. Commands recognise their cluster by them.
@@ -69,15 +72,26 @@ impl NamespaceName {
         }
     }
 
-    /// Whether a name begins like the stored names of a namespace. Clients of `default` cannot use it.
+    /// Whether a name begins like the stored names of a namespace. `default` stores it [escaped](Self::escaped).
     pub fn is_reserved(name: &str) -> bool {
         marked_name(name).is_some()
     }
 
-    /// The namespace of a stored name, and the name without its prefix.
+    /// The stored form of a name of `default`. Only a reserved name changes.
+    pub fn escaped(name: &str) -> Cow<'_, str> {
+        if Self::is_reserved(name) { format!("{ESCAPE}{name}").into() } else { name.into() }
+    }
+
+    /// The reserved name of `default` that has this stored form; `None` for any other stored name.
+    pub fn unescaped(stored: &str) -> Option<&str> {
+        stored.strip_prefix(ESCAPE).filter(|name| Self::is_reserved(name))
+    }
+
+    /// The namespace of a stored name, and the name as the clients of that namespace see it.
     pub fn split(stored: &str) -> (Self, &str) {
         let prefix = Self::prefix_in(stored);
-        (Self { prefix: (!prefix.is_empty()).then(|| prefix.into()) }, &stored[prefix.len()..])
+        let name = Self::unescaped(stored).unwrap_or(&stored[prefix.len()..]);
+        (Self { prefix: (!prefix.is_empty()).then(|| prefix.into()) }, name)
     }
 
     /// The namespace of a stored name.

@@ -318,10 +318,13 @@ impl Authenticator {
         self.admit(login)
     }
 
-    /// The stored name of the user that a client names. A stored name itself names nobody.
+    /// The stored name of the user that a client names. The stored name of a namespace's user names nobody.
     pub(crate) fn user_of_login(&self, login: &str) -> String {
         if NamespaceName::is_reserved(login) {
-            return String::new();
+            return match self.store.has_escaped_names() {
+                true => NamespaceName::escaped(login).into(),
+                false => String::new(),
+            };
         }
         let stored = self.store.user_of_login(login).filter(|_| !self.is_bootstrap_user(login));
         stored.unwrap_or_else(|| login.to_owned())

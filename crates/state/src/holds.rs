@@ -40,7 +40,9 @@ impl State {
         let info = topic.info();
         let names = info.configs.get(HOLD_GROUPS);
         let names = names.into_iter().flat_map(|names| names.split(',')).map(str::trim);
-        let scope = NameScope::of_stored(info.name.as_str());
+        let has_escaped_names =
+            self.security.get(&ottla_format::command::SecurityKey::EscapedNames).is_some();
+        let scope = NameScope::of_stored(info.name.as_str()).allowing_reserved(has_escaped_names);
         let named = names.filter(|name| !name.is_empty());
         let groups = named.filter_map(|name| scope.group(&name.into())).collect();
         let now = self.oldest_kept(Some(0), clocks).create_time;

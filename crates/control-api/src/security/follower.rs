@@ -26,6 +26,8 @@ pub(super) struct SecurityFeed {
     awaited: watch::Sender<AppliedIndex>,
     /// Whether the snapshot has an alias. It is set before the snapshot is sent.
     pub has_aliases: AtomicBool,
+    /// The same for escaped names.
+    pub has_escaped_names: AtomicBool,
 }
 
 impl SecurityFeed {
@@ -128,6 +130,8 @@ impl SecurityFeed {
             if let Some(applied) = tables.apply(event).filter(|applied| *applied >= first) {
                 if std::mem::take(&mut tables.is_unpublished) {
                     self.has_aliases.store(tables.whole.has_aliases(), Ordering::Relaxed);
+                    self.has_escaped_names
+                        .store(tables.whole.has_escaped_names(), Ordering::Relaxed);
                     self.snapshots.send_replace(Some(Arc::new(tables.whole.clone())));
                 }
                 self.applied.send_replace(Some(applied));

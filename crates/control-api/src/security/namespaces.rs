@@ -28,14 +28,19 @@ impl SecuritySnapshot {
         self.namespaces().any(|entry| !entry.name.is_default())
     }
 
-    /// Whether there is any such entry.
+    /// Whether clients of `default` can use reserved names.
+    pub fn has_escaped_names(&self) -> bool {
+        self.has_escaped_names
+    }
+
+    /// Whether there is any entry of a namespace.
     pub fn has_namespaces(&self) -> bool {
         !self.namespaces.is_empty()
     }
 
     /// The users and quotas of a scope under their clients' names. Its other tables may be empty.
     pub fn users_and_quotas_in(self: &Arc<Self>, scope: &NameScope) -> Arc<Self> {
-        if scope.is_root() && !self.has_namespaces() {
+        if scope.is_root() && !self.has_namespaces() && !self.has_escaped_names {
             return Arc::clone(self);
         }
         let credentials = self.users().flat_map(|stored| {

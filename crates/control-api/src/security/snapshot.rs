@@ -40,6 +40,7 @@ pub struct SecuritySnapshot {
     letter_groups: OrdSet<GroupId>,
     pub(super) namespaces: OrdMap<NamespaceName, Arc<NamespaceEntry>>,
     pub(super) aliases: StoredAliases,
+    pub(super) has_escaped_names: bool,
     revisions: SecurityRevisions,
 }
 
@@ -305,6 +306,7 @@ impl SecuritySnapshot {
                 self.revisions.aliases += 1;
                 self.aliases.insert(alias);
             }
+            SecurityEntry::EscapedNames => self.has_escaped_names = true,
         }
     }
 
@@ -326,6 +328,7 @@ impl SecuritySnapshot {
                 self.revisions.aliases += 1;
                 self.aliases.remove(&name);
             }
+            SecurityKey::EscapedNames => self.has_escaped_names = false,
         }
     }
 

@@ -86,6 +86,11 @@ impl SecurityStore {
         self.0.feed.has_aliases.load(Ordering::Relaxed).then(|| self.snapshot())?
     }
 
+    /// Whether clients of `default` can use reserved names. Takes no lock.
+    pub fn has_escaped_names(&self) -> bool {
+        self.0.feed.has_escaped_names.load(Ordering::Relaxed)
+    }
+
     /// Waits for the first snapshot. The wait has no bound: it lasts as long as the cluster has no leader.
     pub async fn loaded(&self) -> Arc<SecuritySnapshot> {
         self.0.feed.reached(AppliedIndex(0)).await

@@ -206,7 +206,7 @@ commands! {
     } as raise_leader_epoch -> Done, levels [9];
 
     /// Changes SCRAM credentials, ACLs, quotas, delegation tokens, revocations and configs of groups, in order.
-    39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10, 15];
+    39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10, 15, 16];
 
     /// Adds batches to their partitions, each as an inline extent, or declines all of them.
     40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12, 15];

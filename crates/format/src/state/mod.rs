@@ -179,7 +179,7 @@ records! {
     25 Tombstone(partition: PartitionIndex, number: u64) => TombstoneEntry, "a tombstone", levels [9];
 
     /// An entry of a [`SecurityTable`](crate::command::SecurityTable). Its number has no meaning outside the state.
-    26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10, 15];
+    26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10, 15, 16];
 
     /// The last inline flush of a broker id's newest epoch, unless that is fenced.
     27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11, 12];

@@ -67,9 +67,9 @@ impl Principal {
     /// The principal as the clients of its namespace see it.
     #[must_use]
     pub fn local(&self) -> Self {
-        match NamespaceName::prefix_in(self.name()).len() {
-            0 => self.clone(),
-            length => Self(format!("{}:{}", self.kind(), &self.name()[length..]).into()),
+        match NamespaceName::split(self.name()).1 {
+            name if name.len() == self.name().len() => self.clone(),
+            name => Self(format!("{}:{name}", self.kind()).into()),
         }
     }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use ottla_control_api::ShareConfigs;
 use ottla_control_api::security::SecuritySnapshot;
+use ottla_control_api::stray_names::StrayName;
 use ottla_format::command::{EntityConfigs, EntityKind};
-use ottla_model::counted;
+use ottla_model::{counted, printable};
 use serde::Serialize;
 
 use super::manual::checklist_rows;
@@ -14,7 +15,8 @@ use crate::limits::CHECKLIST_NAMES_MAX;
 type ChecklistCheck = fn(&ChecklistSubjects) -> ChecklistFinding;
 
 /// The items that the state can decide, each by the beginning of its change in the manual.
-const CHECKS: [(&str, ChecklistCheck); 5] = [
+const CHECKS: [(&str, ChecklistCheck); 6] = [
+    ("Names that begin like", stray_names),
     ("A new password ends", |subjects| any_of("owner of tokens", &subjects.token_owners)),
     ("The tokens of users that", deleted_token_owners),
     ("Reads in the console count", quotas),
@@ -52,10 +54,15 @@ pub(super) struct ChecklistSubjects {
     owners_without_password: BTreeSet<String>,
     letter_groups: BTreeSet<String>,
     quotas: usize,
+    stray_names: BTreeSet<StrayName>,
 }
 
 impl ChecklistSubjects {
-    pub(super) fn new(tables: &SecuritySnapshot, configs: &EntityConfigs) -> Self {
+    pub(super) fn new(
+        tables: &SecuritySnapshot,
+        configs: &EntityConfigs,
+        stray_names: BTreeSet<StrayName>,
+    ) -> Self {
         let owners = || tables.tokens().map(|token| token.owner.name());
         let without_password =
             owners().filter(|owner| tables.credentials_of(owner).next().is_none());
@@ -72,6 +79,7 @@ impl ChecklistSubjects {
             owners_without_password: without_password.map(str::to_owned).collect(),
             letter_groups: in_configs.chain(in_table.map(ToString::to_string)).collect(),
             quotas: tables.quotas().count(),
+            stray_names,
         }
     }
 }
@@ -105,6 +113,17 @@ fn any_of(kind: &str, names: &BTreeSet<String>) -> ChecklistFinding {
 fn deleted_token_owners(subjects: &ChecklistSubjects) -> ChecklistFinding {
     let finding = any_of("owner without a password", &subjects.owners_without_password);
     ChecklistFinding { applies: finding.applies.filter(|applies| !applies), ..finding }
+}
+
+/// Names each kind on its own, so that many groups hide no user.
+fn stray_names(subjects: &ChecklistSubjects) -> ChecklistFinding {
+    let all: Vec<&StrayName> = subjects.stray_names.iter().collect();
+    let of_kind = |same: &[&StrayName]| {
+        any_of(same[0].kind, &same.iter().map(|stray| printable(&stray.name)).collect()).evidence
+    };
+    let kinds: Vec<String> = all.chunk_by(|a, b| a.kind == b.kind).filter_map(of_kind).collect();
+    let applies = !kinds.is_empty();
+    ChecklistFinding { applies: Some(applies), evidence: applies.then(|| kinds.join("; ")) }
 }
 
 fn quotas(subjects: &ChecklistSubjects) -> ChecklistFinding {
@@ -157,7 +176,8 @@ mod tests {
             (entity, [(ShareConfigs::LETTER_TOPIC.to_owned(), "dead".to_owned())].into())
         };
         let configs: EntityConfigs = (0..CHECKLIST_NAMES_MAX + 2).map(group).collect();
-        let subjects = ChecklistSubjects::new(&SecuritySnapshot::default(), &configs);
+        let subjects =
+            ChecklistSubjects::new(&SecuritySnapshot::default(), &configs, BTreeSet::new());
         let evidence = Some("group: g0, g1, g2, g3, g4 and 2 more".to_owned());
         assert_eq!(
             finding(Some(&subjects), "Dead letters"),

@@ -15,8 +15,8 @@ pub(super) const ADDITIONS: &str = "Feature levels";
 pub(super) const ONE_WAY_CHANGES: &str = "Changes that cannot be undone";
 
 /// All releases with the newest level that each supports. The last one is this program.
-pub(super) const RELEASES: [(&str, u16); 4] =
-    [("0.1.0", 1), ("0.2.0", 7), ("0.3.0", 14), (SOFTWARE_VERSION, NEWEST.0)];
+pub(super) const RELEASES: [(&str, u16); 5] =
+    [("0.1.0", 1), ("0.2.0", 7), ("0.3.0", 14), ("0.4.0", 15), (SOFTWARE_VERSION, NEWEST.0)];
 
 /// A statement about a feature level.
 #[derive(Debug, PartialEq, Eq, Serialize)]

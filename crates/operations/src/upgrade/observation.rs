@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_client::failure::Failure;
 use ottla_control_api::MergeConfigs;
+use ottla_control_api::stray_names::find_stray_names;
 use ottla_model::ClusterId;
 use tokio::time::timeout;
 
@@ -94,14 +95,20 @@ impl ObservedRelease {
             Vec::new()
         };
         let tables = timeout(LEADER_WITHIN, access.security_tables()).await;
-        let tables = tables.ok().and_then(Result::ok);
+        let subjects = match tables {
+            Ok(Ok(tables)) => {
+                let stray_names = find_stray_names(&*access.control, &tables).await?;
+                Some(ChecklistSubjects::new(&tables, &configs, stray_names))
+            }
+            Ok(Err(_)) | Err(_) => None,
+        };
         Ok(Self {
             cluster: access.cluster,
             feature_level,
             processes,
             object_sizes,
             large_from_bytes: MergeConfigs::new(&configs).large_from_bytes,
-            subjects: tables.map(|tables| ChecklistSubjects::new(&tables, &configs)),
+            subjects,
         })
     }
 }

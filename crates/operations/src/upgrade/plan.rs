@@ -244,8 +244,12 @@ fn irreversible(observed: &ObservedRelease, target: u16) -> Vec<String> {
         let excluded = RELEASES[1..].iter().filter(|(_, level)| (current..target).contains(level));
         let excluded: Vec<&str> = excluded.map(|(release, _)| *release).collect();
         let mut effect = format!("After finalizing, the feature level cannot return to {current}");
-        if !excluded.is_empty() {
-            effect += &format!(", and {} can no longer start", excluded.join(" and "));
+        match excluded.split_last() {
+            None => {}
+            Some((only, [])) => effect += &format!(", and {only} can no longer start"),
+            Some((last, others)) => {
+                effect += &format!(", and {} and {last} can no longer start", others.join(", "));
+            }
         }
         effects.push(effect + ".");
     }

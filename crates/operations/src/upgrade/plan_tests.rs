@@ -10,6 +10,7 @@ use super::{NodeVersion, UpgradePlan, UpgradeVerdict};
 const OWN: (&str, u16) = (env!("CARGO_PKG_VERSION"), NEWEST.0);
 const SECOND: (&str, u16) = ("0.2.0", 7);
 const THIRD: (&str, u16) = ("0.3.0", 14);
+const PREVIOUS: (&str, u16) = ("0.4.0", 15);
 
 /// Nodes with these versions and levels. An empty version does not answer.
 fn running(versions: &[(&str, u16)]) -> ObservedProcesses {
@@ -40,28 +41,28 @@ fn failure_kind(plan: &UpgradePlan) -> Option<FailureKind> {
 
 #[test]
 fn a_cluster_of_the_previous_release_restarts_its_old_nodes_and_rewrites_nothing() {
-    let plan = plan(running(&[THIRD, OWN, THIRD]), 14, 15);
+    let plan = plan(running(&[PREVIOUS, OWN, PREVIOUS]), 15, 16);
     assert_eq!((plan.verdict, failure_kind(&plan)), (UpgradeVerdict::Compatible, None));
     assert!(plan.steps[0].starts_with("Restart nodes 1, 3 with"), "{:?}", plan.steps);
     assert!(plan.steps[1].contains("upgrade finalize") && plan.steps.len() == 2);
-    assert!(plan.irreversible[0].ends_with("return to 14, and 0.3.0 can no longer start."));
-    assert_eq!(plan.adds.iter().map(|fact| &*fact.level).collect::<Vec<_>>(), ["15"]);
+    assert!(plan.irreversible[0].ends_with("return to 15, and 0.4.0 can no longer start."));
+    assert_eq!(plan.adds.iter().map(|fact| &*fact.level).collect::<Vec<_>>(), ["16"]);
     assert!(plan.rewrites.is_empty() && plan.cost == 0.0);
     assert!(!plan.checklist.is_empty());
-    assert!(plan.checklist.iter().all(|item| item.release == "0.3.0"));
+    assert!(plan.checklist.iter().all(|item| item.release == "0.4.0"));
 }
 
 #[test]
 fn a_release_can_be_skipped_only_by_nodes_that_never_run_beside_the_new_one() {
-    let rolling = plan(running(&[THIRD, SECOND]), 7, NEWEST.0);
+    let rolling = plan(running(&[PREVIOUS, THIRD]), 14, NEWEST.0);
     assert_eq!(failure_kind(&rolling), Some(FailureKind::Unhealthy));
     assert!(
-        rolling.reasons[0].contains("first upgrade node 2 to 0.3.0") && rolling.steps.is_empty()
+        rolling.reasons[0].contains("first upgrade node 2 to 0.4.0") && rolling.steps.is_empty()
     );
     for processes in [running(&[SECOND]), ObservedProcesses::Stopped] {
         let plan = plan(processes, 7, NEWEST.0);
         assert_eq!(plan.verdict, UpgradeVerdict::Compatible);
-        assert!(plan.irreversible[0].contains("0.2.0 and 0.3.0 can no longer start"));
+        assert!(plan.irreversible[0].contains("0.2.0, 0.3.0 and 0.4.0 can no longer start"));
         assert!(plan.irreversible.iter().any(|effect| effect.starts_with("Level 13: ")));
         assert_eq!((plan.rewrites[0].objects, plan.rewrites[0].bytes), (2, 300));
         assert!(plan.checklist.iter().any(|item| item.release == "0.2.0"));
@@ -71,7 +72,7 @@ fn a_release_can_be_skipped_only_by_nodes_that_never_run_beside_the_new_one() {
 #[test]
 fn a_silent_node_or_a_later_release_makes_the_verdict_unknown() {
     for other in [("", 0), ("99.0.0", 99)] {
-        let plan = plan(running(&[THIRD, other]), 14, NEWEST.0);
+        let plan = plan(running(&[PREVIOUS, other]), 15, NEWEST.0);
         assert_eq!(plan.verdict, UpgradeVerdict::Unknown);
         assert_eq!(failure_kind(&plan), Some(FailureKind::Partial));
         assert!(plan.reasons[0].contains("node 2"), "{:?}", plan.reasons);

@@ -76,7 +76,8 @@ impl<'a> Access<'a> {
     pub fn scope(self) -> NameScope {
         match self.has_stored_names {
             true => NameScope::STORED,
-            false => NameScope::of_principal(&self.caller.principal),
+            false => NameScope::of_principal(&self.caller.principal)
+                .allowing_reserved(self.security.store.has_escaped_names()),
         }
     }
 

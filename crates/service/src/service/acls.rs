@@ -233,14 +233,15 @@ fn selected<'a>(
     filter: &'a AclFilter,
     scope: &'a NameScope,
 ) -> impl Iterator<Item = AclBinding> {
+    let has_stored_names = scope.is_root() && !scope.allows_reserved();
     let (of_pattern, all) = match (filter.kind, filter.pattern, &filter.name) {
-        (Some(kind), PatternFilter::Exact(pattern), Some(name)) if scope.is_root() => {
+        (Some(kind), PatternFilter::Exact(pattern), Some(name)) if has_stored_names => {
             (snapshot.acls_of(kind, pattern, name), None)
         }
         _ => (&[][..], Some(snapshot.acls())),
     };
     let stored = of_pattern.iter().chain(all.into_iter().flatten());
     // In the root scope, only the selected ones are copied.
-    let candidates = stored.filter(|acl| !scope.is_root() || filter.matches(acl));
+    let candidates = stored.filter(move |acl| !has_stored_names || filter.matches(acl));
     candidates.filter_map(|acl| scope.shown_acl(acl)).filter(|acl| filter.matches(acl))
 }

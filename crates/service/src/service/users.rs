@@ -172,7 +172,7 @@ fn with_stored_name(
     scope: &NameScope,
     change: CredentialChange,
 ) -> Result<CredentialChange, ServiceError> {
-    if NamespaceName::is_reserved(&change.user) {
+    if NamespaceName::is_reserved(&change.user) && !scope.allows_reserved() {
         return Err(ServiceError::fixed(Kind::UnacceptableCredential, RESERVED_NAME));
     }
     Ok(CredentialChange { user: scope.stored(ResourceType::User, &change.user).into(), ..change })

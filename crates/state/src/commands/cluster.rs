@@ -167,6 +167,9 @@ impl State {
             let taken = self.entity_configs.take_groups(&mut self.tracker);
             self.move_from_configs(taken, changes);
         }
+        if reaches(crate::semantics::ESCAPED_NAMES_FROM) {
+            self.escape_stray_names(changes);
+        }
         Ok(())
     }
 }

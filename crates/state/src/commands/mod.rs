@@ -39,6 +39,7 @@ pub(super) mod partitions;
 mod producers;
 mod security;
 mod share;
+mod stray_names;
 mod topics;
 mod transactions;
 

@@ -67,6 +67,20 @@ impl State {
         }
     }
 
+    /// Shows the cursors of a share group to the brokers, or withdraws them.
+    pub(super) fn show_cursors_of(
+        &self,
+        group: &GroupId,
+        is_shown: bool,
+        changes: &mut ViewChanges,
+    ) {
+        let Some(group) = self.share_group(group) else { return };
+        for (key, _) in self.deliveries.of_group(group, None) {
+            let partition = self.share_partition(key).filter(|_| is_shown);
+            self.show_cursor(key, partition.map(|partition| partition.cursor()), changes);
+        }
+    }
+
     fn forget_fenced_replies(&mut self) {
         for (&broker, reply) in &self.deliveries.replies.clone() {
             if self.is_fenced(BrokerAuthor { broker, epoch: reply.epoch }) {

@@ -161,6 +161,13 @@ impl SecurityTables {
             return Ok(false);
         }
         self.index.check_room(entry, before)?;
+        self.put_unbounded(entry, tracker);
+        Ok(true)
+    }
+
+    /// Adds or replaces an entry, also in a full table.
+    pub(crate) fn put_unbounded(&mut self, entry: &SecurityEntry, tracker: &mut ChangeTracker) {
+        let key = entry.key();
         let next = || self.entries.get_max().map_or(0, |(last, _)| last + 1);
         let number = self.index.numbers.get(&key).copied().unwrap_or_else(next);
         self.remove(&key, tracker);
@@ -168,7 +175,6 @@ impl SecurityTables {
         tracker.counts.text_bytes += entry.text_bytes() as u64;
         self.index.add(number, entry);
         self.entries.insert(number, Arc::new(entry.clone()));
-        Ok(true)
     }
 
     /// Removes an entry. Returns whether it existed.

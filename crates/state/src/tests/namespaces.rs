@@ -78,6 +78,63 @@ fn use_topic(fixture: &mut Fixture, topic: u128, name: &str) -> [bool; 2] {
     [matches!(committed, CommandReply::OffsetsCommitted(Ok(_))), begun.is_ok()]
 }
 
+#[test]
+fn level_16_escapes_the_names_that_belong_to_no_namespace() {
+    // The second is the escaped form of the first.
+    const STRAY: [&str; 2] = ["~ottla~red~a", "~ottla~default~~ottla~red~a"];
+    let mut fixture = Fixture::at_level(14);
+    create(&mut fixture, 10, "t");
+    let mut producers = Vec::new();
+    for name in STRAY {
+        assert_eq!(change(&mut fixture, user(name)), Ok(true));
+        assert_eq!(use_topic(&mut fixture, 10, name), [true; 2]);
+        let producer = fixture.state.transactions.get(&name.into()).unwrap().current();
+        let add = AddToTransaction {
+            id: name.into(),
+            seen: fixture.state.applied(),
+            producer,
+            partitions: Vec::new(),
+            group: Some(name.into()),
+        };
+        fixture.apply(CommandBody::AddToTransaction(add));
+        producers.push(producer);
+    }
+    fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(15) });
+    assert_eq!(change(&mut fixture, namespace("blue", 1)), Ok(true));
+    assert_eq!(use_topic(&mut fixture, 10, "~ottla~blue~b"), [true; 2]);
+
+    fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(16) });
+    fixture.reload();
+    let state = &fixture.state;
+    let groups: Vec<&str> = state.groups.numbers.keys().map(GroupId::as_str).collect();
+    let escaped = STRAY.map(NamespaceName::escaped);
+    assert_eq!(groups, ["~ottla~blue~b", &escaped[1], &escaped[0]]);
+    for (name, producer) in escaped.iter().zip(producers) {
+        let group = &state.groups.by_number[&state.groups.numbers[&GroupId::from(&**name)]];
+        assert_eq!(group.offsets[&partition(10, 0)].committed.offset, Offset(1));
+        let transaction = state.transactions.get(&TransactionalId::from(&**name)).unwrap();
+        assert_eq!(transaction.open().unwrap().producer, producer);
+        assert_eq!(transaction.entry.groups, [GroupId::from(&**name)]);
+        let SecurityChange::Put(credential) = user(name) else { unreachable!() };
+        assert_eq!(state.security.get(&credential.key()), Some(&credential));
+    }
+    assert_eq!(state.security.entries_of(SecurityTable::Credentials).count(), 2);
+    assert!(state.security.get(&SecurityKey::EscapedNames).is_some());
+}
+
+#[test]
+fn level_16_changes_no_name_of_a_namespace() {
+    let mut fixture = with_two();
+    create(&mut fixture, 10, "~ottla~red~t");
+    change(&mut fixture, user("~ottla~red~ada")).unwrap();
+    use_topic(&mut fixture, 10, "~ottla~red~g");
+    let before = entries_of(&fixture.state);
+    fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(16) });
+    assert_eq!(entries_of(&fixture.state), before);
+    assert!(fixture.state.groups.numbers.contains_key(&GroupId::from("~ottla~red~g")));
+    assert!(fixture.state.transactions.get(&"~ottla~red~g".into()).is_some());
+}
+
 /// The namespaces `red` and `red-2`.
 fn with_two() -> Fixture {
     let mut fixture = Fixture::at_level(15);

@@ -10,10 +10,10 @@
 //! entry       1 user text · mechanism u8 · credential      2 acl      3 entity · kind u8 · value f64 as u64
 //!             4 token      5 principal text · time zigzag      6 group text · list of (name text · value text) · owners
 //!             7 name text · id u128 · is deleting u8 · list of (limit text · value text)
-//!             8 alias text · its id u128 · topic id u128
+//!             8 alias text · its id u128 · topic id u128      9 (escaped names)
 //! key         1 user text · mechanism u8                   2 acl      3 entity · kind u8
 //!             4 id text    5 principal text                    6 group text
-//!             7 namespace text                                 8 alias text
+//!             7 namespace text                                 8 alias text      9 (escaped names)
 //! step        1 list of (limit text · option of value text)    2 close      3 empty      4 forget
 //! credential  iterations varint · salt bytes · stored key bytes · server key bytes
 //! acl         resource type u8 · pattern type u8 · name text · principal text · host text
@@ -25,7 +25,7 @@
 //!             · is a stored user u8 · option of revocation zigzag)
 //! ```
 //!
-//! Version 2 of the command and of the record has entries or keys from 5 on, and is the same otherwise.
+//! Version 2 of the command and of the record has entries or keys from 5 on, and version 3 has number 9. They are the same otherwise.
 //! Mechanisms and the parts of an ACL have the numbers of Kafka's protocol.
 
 mod as_configs;
@@ -99,6 +99,8 @@ pub enum SecurityEntry {
     Namespace(Arc<NamespaceEntry>),
     /// An alias of a topic.
     Alias(Arc<AliasEntry>),
+    /// The cluster had reserved names before it had namespaces, so `default` may use such names.
+    EscapedNames,
 }
 
 wire_enum!(SecurityEntry, "security entry", {
@@ -110,6 +112,7 @@ wire_enum!(SecurityEntry, "security entry", {
     6 GroupConfigs(entry),
     7 Namespace(entry),
     8 Alias(entry),
+    9 EscapedNames,
 });
 
 /// The identity of a [`SecurityEntry`].
@@ -141,6 +144,8 @@ pub enum SecurityKey {
     Namespace(NamespaceName),
     /// Of an alias.
     Alias(TopicName),
+    /// Of the one entry about escaped names.
+    EscapedNames,
 }
 
 wire_enum!(SecurityKey, "security key", {
@@ -152,6 +157,7 @@ wire_enum!(SecurityKey, "security key", {
     6 GroupConfigs(group),
     7 Namespace(name),
     8 Alias(name),
+    9 EscapedNames,
 });
 
 /// A change of one entry. Its repetition changes nothing.
@@ -195,6 +201,7 @@ impl SecurityEntry {
             Self::GroupConfigs(entry) => SecurityKey::GroupConfigs(entry.group.clone()),
             Self::Namespace(entry) => SecurityKey::Namespace(entry.name.clone()),
             Self::Alias(entry) => SecurityKey::Alias(entry.name.clone()),
+            Self::EscapedNames => SecurityKey::EscapedNames,
         }
     }
 
@@ -207,7 +214,7 @@ impl SecurityEntry {
             Self::Token(_) => SecurityTable::Tokens,
             Self::Revocation { .. } => SecurityTable::Revocations,
             Self::GroupConfigs(_) => SecurityTable::GroupConfigs,
-            Self::Namespace(_) => SecurityTable::Namespaces,
+            Self::Namespace(_) | Self::EscapedNames => SecurityTable::Namespaces,
             Self::Alias(_) => SecurityTable::Aliases,
         }
     }
@@ -221,7 +228,7 @@ impl SecurityEntry {
             Self::Token(token) => token.owner.name(),
             Self::Revocation { principal, .. } => principal.name(),
             Self::GroupConfigs(entry) => entry.group.as_str(),
-            Self::Namespace(_) => "",
+            Self::Namespace(_) | Self::EscapedNames => "",
             Self::Alias(entry) => entry.name.as_str(),
         })
     }
@@ -251,6 +258,7 @@ impl SecurityEntry {
             Self::GroupConfigs(entry) => entry.text_bytes(),
             Self::Namespace(entry) => entry.text_bytes(),
             Self::Alias(entry) => entry.name.as_str().len(),
+            Self::EscapedNames => 0,
             Self::Token(token) => {
                 let principals =
                     [&token.owner, &token.requester].into_iter().chain(&token.renewers);
@@ -274,7 +282,11 @@ impl SecurityEntry {
             ),
             Self::GroupConfigs(entry) => entry.check(),
             Self::Namespace(entry) => namespaces::check_namespace_bytes(entry.text_bytes()),
-            Self::Acl(_) | Self::Alias(_) | Self::Quota { .. } | Self::Revocation { .. } => Ok(()),
+            Self::Acl(_)
+            | Self::Alias(_)
+            | Self::Quota { .. }
+            | Self::Revocation { .. }
+            | Self::EscapedNames => Ok(()),
         }
     }
 }
@@ -286,7 +298,7 @@ impl PartialEq for SecurityEntry {
             (Self::Credential { credential: a, .. }, Self::Credential { credential: b, .. }) => {
                 a == b
             }
-            (Self::Acl(_), Self::Acl(_)) => true,
+            (Self::Acl(_), Self::Acl(_)) | (Self::EscapedNames, Self::EscapedNames) => true,
             (Self::Quota { value: a, .. }, Self::Quota { value: b, .. }) => {
                 a.to_bits() == b.to_bits()
             }
@@ -325,6 +337,7 @@ impl SecurityKey {
         match self {
             Self::Credential { .. } | Self::Acl(_) | Self::Quota { .. } | Self::Token(_) => 1,
             Self::Revocation(_) | Self::GroupConfigs(_) | Self::Namespace(_) | Self::Alias(_) => 2,
+            Self::EscapedNames => 3,
         }
     }
 
@@ -339,6 +352,7 @@ impl SecurityKey {
             Self::GroupConfigs(group) => group.as_str().len(),
             Self::Namespace(name) => name.as_str().len(),
             Self::Alias(name) => name.as_str().len(),
+            Self::EscapedNames => 0,
         }
     }
 
@@ -370,7 +384,7 @@ impl SecurityKey {
                 check_text("the user name", principal.as_str().len(), TOKEN_BYTES_MAX)
             }
             Self::GroupConfigs(group) => group_configs::check_group(group),
-            Self::Namespace(_) | Self::Alias(_) => Ok(()),
+            Self::Namespace(_) | Self::Alias(_) | Self::EscapedNames => Ok(()),
         }
     }
 }

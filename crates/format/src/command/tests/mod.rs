@@ -101,6 +101,9 @@ fn samples() -> Vec<Command> {
         owned::samples(),
         streams_samples(),
         expecting_samples(),
+        timed(vec![CommandBody::ChangeSecurity(vec![SecurityChange::Put(
+            SecurityEntry::EscapedNames,
+        )])]),
     ]
     .concat()
 }

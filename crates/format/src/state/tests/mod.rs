@@ -332,7 +332,11 @@ fn samples() -> Vec<StateRecord> {
         StateRecord::Tombstone(PartitionIndex(28), 0, tombstone(Some(deleted))),
         StateRecord::Tombstone(PartitionIndex(28), 1, tombstone(None)),
     ];
-    let entries = [crate::command::sample_entries(), crate::command::sample_owned_entries()];
+    let entries = [
+        crate::command::sample_entries(),
+        crate::command::sample_owned_entries(),
+        vec![crate::command::SecurityEntry::EscapedNames],
+    ];
     let numbered = (300..).zip(entries.concat());
     samples.extend(numbered.map(|(number, entry)| StateRecord::Security(number, entry)));
     let refused = BatchOutcome::Refused(BatchRefusal::DuplicateSequence);

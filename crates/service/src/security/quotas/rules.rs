@@ -26,9 +26,8 @@ pub(super) fn of_client(
     user: &Arc<str>,
     client_id: &Arc<str>,
 ) -> Option<(QuotaSharers, f64)> {
-    let scope = NameScope::of_stored(user);
-    let prefix = NamespaceName::prefix_in(user);
-    let local_user: Arc<str> = user[prefix.len()..].into();
+    let scope = NameScope::of_stored(user).allowing_reserved(tables.has_escaped_names());
+    let local_user: Arc<str> = NamespaceName::split(user).1.into();
     let named_user = || Some(local_user.clone());
     let named_id = || Some(client_id.clone());
     let precedence = [

@@ -14,6 +14,7 @@ use ottla_control_api::security::{
     NamespaceChange, NamespaceEntry, NamespaceStep, SecurityChange, SecurityEntry, SecurityError,
     SecurityRefusal,
 };
+use ottla_control_api::stray_names::{StrayName, find_stray_names};
 use ottla_format::feature_level::NAMESPACES_FROM;
 use ottla_model::admin_port::NAMESPACE_TAG;
 use ottla_model::{ClusterId, NamespaceName};
@@ -108,6 +109,7 @@ impl Service {
         if entry.name.is_default() {
             return Err(exists());
         }
+        self.check_no_stray_names(&entry.name).await?;
         let audit =
             self.security.audit(caller, "CreateNamespace").resource("NAMESPACE", &entry.name);
         let audit = audit
@@ -164,6 +166,19 @@ impl Service {
         let entries = implied.iter().chain(tables.namespaces());
         let visible = entries.filter(|entry| own.is_default() || entry.name == own);
         Ok(visible.map(|entry| self.summary(entry)).collect())
+    }
+
+    /// Refuses a new namespace that would adopt a user or a group of `default`.
+    async fn check_no_stray_names(&self, namespace: &NamespaceName) -> Result<(), ServiceError> {
+        let tables = self.security.store.current().await?;
+        let strays = find_stray_names(&*self.context.control, &tables).await?;
+        let adopted = strays.iter().find(|stray| stray.name.starts_with(namespace.prefix()));
+        let Some(StrayName { kind, name }) = adopted else { return Ok(()) };
+        let message = format!(
+            "the {kind} {name} has the prefix of the namespace {namespace}: run `ottla cluster \
+             upgrade finalize` first, which keeps the two apart"
+        );
+        Err(ServiceError::new(Kind::PolicyViolation, message))
     }
 
     /// Whether the cluster has a namespace besides `default`, by the leader's tables. Needs no right.

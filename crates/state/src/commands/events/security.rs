@@ -43,7 +43,9 @@ impl State {
                 SecurityEntry::Revocation { principal, .. } if exists => {
                     revocation_event(principal, events)
                 }
-                SecurityEntry::Revocation { .. } | SecurityEntry::Token(_) => {}
+                SecurityEntry::Revocation { .. }
+                | SecurityEntry::Token(_)
+                | SecurityEntry::EscapedNames => {}
                 SecurityEntry::Acl(acl) => acl_event(acl, exists, events),
                 SecurityEntry::Quota { entity, kind, .. } => {
                     quota_event(

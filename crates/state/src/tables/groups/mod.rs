@@ -235,6 +235,34 @@ impl Groups {
         (was_shown && !is_shown).then(|| GroupRemoval::of_group(&put.group))
     }
 
+    /// Gives a group an id that no other has. For the offsets topic, its records are written now under the new id.
+    /// Returns the records that are gone under the old one.
+    pub(crate) fn rename(
+        &mut self,
+        old: &GroupId,
+        new: &GroupId,
+        tracker: &mut ChangeTracker,
+    ) -> GroupRemoval {
+        let now = tracker.counters.time;
+        let number = self.numbers.remove(old).expect("the caller has found the group");
+        let displaced = self.numbers.insert(new.clone(), number);
+        assert_eq!(displaced, None, "{new} is the id of another group");
+        let before = Arc::clone(&self.by_number[&number]);
+        self.change(number, tracker, |entry| {
+            entry.id = new.clone();
+            entry.written_at = entry.written_at.map(|_| now);
+        });
+        for (partition, offset) in &before.offsets {
+            let offset = StoredOffset { committed_at: Some(now), ..offset.clone() };
+            self.put_offset(number, *partition, offset, tracker);
+        }
+        if before.entry.written_at.is_some() || !before.offsets.is_empty() {
+            self.written(new, now);
+        }
+        let offsets = before.offsets.keys().copied().collect();
+        GroupRemoval { group: old.clone(), offsets, is_group_gone: before.is_listed() }
+    }
+
     /// Removes the members of all groups. A group without offsets and without a fence goes with them.
     pub(crate) fn remove_members(&mut self, tracker: &mut ChangeTracker) -> Vec<GroupRemoval> {
         let (now, mut removals) = (tracker.counters.time, Vec::new());

@@ -198,6 +198,32 @@ impl Transactions {
         self.by_producer.insert(producer, Arc::new(transaction));
     }
 
+    /// Gives a producer another transactional id, and the groups of its open transaction other ids, in their order.
+    pub(crate) fn rename(
+        &mut self,
+        producer: ProducerId,
+        id: TransactionalId,
+        groups: Vec<GroupId>,
+        tracker: &mut ChangeTracker,
+    ) {
+        let before = self.indexed(producer).clone();
+        assert_eq!(groups.len(), before.entry.groups.len(), "{producer} keeps its groups");
+        let offsets = self.take_offsets(producer, tracker);
+        let entry = TransactionEntry { id, groups: groups.clone(), ..before.entry.clone() };
+        tracker.replaced(StateKey::Transaction(producer), Some(&before.entry), &entry);
+        self.unindex(&before);
+        self.by_id.remove(&before.entry.id);
+        self.id_bytes -= weight(before.entry.id.as_str());
+        self.insert(producer, entry);
+        for (old, new) in before.entry.groups.iter().zip(&groups) {
+            let added = weight(new.as_str()).checked_sub(weight(old.as_str()));
+            self.charge(producer, added.expect("a new id is no shorter"));
+            for offset in offsets.iter().filter(|offset| offset.group == *old) {
+                self.put_offset(producer, (new, offset.partition), offset.entry.clone(), tracker);
+            }
+        }
+    }
+
     /// Forgets an id whose transaction has no content.
     pub(crate) fn remove(&mut self, producer: ProducerId, tracker: &mut ChangeTracker) {
         let Some(transaction) = self.by_producer.remove(&producer) else { return };
