@@ -1,17 +1,28 @@
 //! Whatever a release has stored opens whole, and the settings that it accepted work.
 
+mod bucket_only;
 mod data_set;
+mod extensions;
 mod features;
 mod migration;
 mod plans;
+mod responses;
 
 use anyhow::{Result, ensure};
+use ottla_format::feature_level::NEWEST;
 use ottla_tests::Scratch;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::wait::SOON;
 
 use data_set::DataSet;
+
+/// Raises the feature level to the newest, unless the cluster has it.
+async fn finalize(node: &Ottla) -> Result<()> {
+    let decision = node.ask("cluster upgrade finalize").await?;
+    ensure!(decision == format!("the cluster has feature level {NEWEST}\n"), "{decision}");
+    Ok(())
+}
 
 /// Opens both data sets of a release, writes to them, and opens them again.
 async fn open_data_sets(release: &str, is_on_s3: bool) -> Result<()> {

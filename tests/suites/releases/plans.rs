@@ -59,3 +59,14 @@ async fn the_plan_for_0_3_0_rewrites_nothing() -> Result<()> {
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn the_plan_for_0_4_0_rewrites_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("releases-plan-0.4.0")?;
+    let server = unpack_archive(&scratch, "0.4.0-extensions").await?;
+    let plan = plan(&server).await?;
+    ensure!(plan["featureLevel"] == 15 && plan["rewrites"][0].is_null(), "{plan:#}");
+    scratch.done();
+    Ok(())
+}

@@ -15,11 +15,11 @@ use tokio::process::Command;
 const LISTEN: &str = "OTTLA__ICEBERG__LISTEN";
 
 /// A node with its catalog on a free port.
-fn with_catalog(node: Ottla) -> Result<Ottla> {
+pub(crate) fn with_catalog(node: Ottla) -> Result<Ottla> {
     Ok(node.env(LISTEN, &format!("127.0.0.1:{}", ports::free()?)))
 }
 
-fn catalog_url(node: &Ottla) -> String {
+pub(crate) fn catalog_url(node: &Ottla) -> String {
     format!("http://{}", node.variable(LISTEN).unwrap_or_default())
 }
 
@@ -49,7 +49,7 @@ async fn until_written(node: &Ottla, name: &str) -> Result<Value> {
 }
 
 /// The output of `tests/clients/iceberg/read_table.py`.
-async fn read_table(arguments: &[&str]) -> Result<Value> {
+pub(crate) async fn read_table(arguments: &[&str]) -> Result<Value> {
     let mut command = Command::new(tool("iceberg/bin/python")?);
     command.arg(root().join("tests/clients/iceberg/read_table.py")).args(arguments);
     // ClickHouse reads only below its working directory.
