@@ -139,7 +139,7 @@ def test_plaintext_logins_from_outside_need_consent_or_an_upgrade_and_get_a_warn
     assert "WARNING: outside clients send their passwords" in notes
 
 
-def test_the_reused_values_of_the_last_release_still_render():
+def test_the_reused_values_of_0_3_0_still_render():
     lacking = [
         "allowRenderedPrune",
         "brokers.minReadySeconds",

@@ -15,7 +15,7 @@ mod operator;
 mod rollback;
 mod spare_ids;
 mod store_away;
-mod upgrade;
+pub(crate) mod upgrade;
 mod upgrade_plan;
 mod zone_cut_off;
 

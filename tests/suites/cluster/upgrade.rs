@@ -8,16 +8,18 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use ottla_env::delay;
 use ottla_format::feature_level::NEWEST;
+use ottla_model::SOFTWARE_VERSION;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::real_clients::RealClients;
 use ottla_tests::{Scratch, tool};
 
-use super::{UNDISTURBED, drain, feature_level, new_cluster};
+use super::{UNDISTURBED, drain, feature_level, items, new_cluster};
 
 /// Partitions are spread over all brokers of a zone, which also read from each other.
 pub(super) const ZONES: [&str; 3] = ["a"; 3];
 
-pub(super) fn old_binary() -> Result<PathBuf> {
+/// The binary from which an upgrade starts.
+pub(crate) fn old_binary() -> Result<PathBuf> {
     let old = match std::env::var_os("OTTLA_OLD_BIN") {
         Some(chosen) => PathBuf::from(chosen),
         None => tool("last-release/ottla")?,
@@ -35,6 +37,19 @@ pub(super) async fn restart_pair(cluster: &mut Cluster, pair: usize, trial: &str
         delay(UNDISTURBED).await;
     }
     drain::wait_for_clients(clients).await
+}
+
+/// So many controllers and as many brokers run the new version, and the level is still that of the old one.
+///
+/// Without this check, an old binary of the present version would pass for an upgrade.
+async fn check_replaced(cluster: &Cluster, pairs: usize) -> Result<()> {
+    let status = items(&cluster.ask("cluster upgrade status -o json").await?)?.swap_remove(0);
+    let nodes = status["nodes"].as_array().into_iter().flatten();
+    let replaced = nodes.filter(|node| node["version"] == SOFTWARE_VERSION).count();
+    let is_old_level =
+        status["featureLevel"].as_u64().is_some_and(|level| level < u64::from(NEWEST.0));
+    ensure!(replaced == 2 * pairs && is_old_level, "{status:#}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,10 +71,12 @@ async fn clients_see_no_error_when_an_earlier_version_is_replaced() -> Result<()
     // An old controller leads the first new nodes. Then a new one leads the last old nodes.
     restart_pair(&mut cluster, 0, "old-leader").await?;
     feature_level::let_first_controller_lead(&cluster).await?;
+    check_replaced(&cluster, 1).await?;
     delay(UNDISTURBED).await;
     for pair in 1..ZONES.len() {
         restart_pair(&mut cluster, pair, &format!("new-leader-{pair}")).await?;
     }
+    check_replaced(&cluster, ZONES.len()).await?;
 
     let decision = cluster.ask("cluster upgrade finalize").await?;
     ensure!(decision == format!("the cluster has feature level {NEWEST}\n"), "{decision}");

@@ -2,11 +2,14 @@
 
 use anyhow::{Context, Result, ensure};
 use ottla_format::feature_level::NEWEST;
+use ottla_model::SOFTWARE_VERSION;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 
 const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
+/// The releases from level 7 on, with the newest level of each.
+const RELEASES: [(&str, u16); 3] = [("0.2.0", 7), ("0.3.0", 14), ("0.4.0", 15)];
 
 async fn ask_json(node: &Ottla, command: &str) -> Result<Value> {
     Ok(serde_json::from_str(&node.ask(command).await?)?)
@@ -18,6 +21,17 @@ fn applies<'a>(plan: &'a Value, beginning: &str) -> Result<&'a Value> {
     let item =
         items.find(|item| item["change"].as_str().is_some_and(|text| text.starts_with(beginning)));
     Ok(&item.with_context(|| format!("no item begins with {beginning:?}: {plan:#}"))?["applies"])
+}
+
+/// The text of a plan from level 7 names exactly the releases that the newest level rules out.
+fn check_excluded_releases(text: &str) -> Result<()> {
+    let line = text.lines().find(|line| line.contains("can no longer start"));
+    let line = line.with_context(|| format!("no release is ruled out:\n{text}"))?;
+    for (release, level) in RELEASES {
+        ensure!(line.contains(release) == (level < NEWEST.0), "{release}: {line}");
+    }
+    ensure!(!line.contains(SOFTWARE_VERSION), "{line}");
+    Ok(())
 }
 
 #[tokio::test]
@@ -52,8 +66,8 @@ async fn a_plan_names_steps_consequences_and_prices_and_changes_nothing() -> Res
     ensure!(applies(&plan, "Only a certificate")?.is_null(), "{plan:#}");
 
     let text = node.ask("cluster upgrade plan").await?;
-    for part in [": compatible\n", "0.2.0 and 0.3.0 can no longer start", "2 objects", "(unknown)"]
-    {
+    check_excluded_releases(&text)?;
+    for part in [": compatible\n", "2 objects", "(unknown)"] {
         ensure!(text.contains(part), "{part:?} is missing:\n{text}");
     }
     let below = ask_json(&node, "cluster upgrade plan --level 12 -o json").await?;
@@ -102,6 +116,15 @@ async fn an_earlier_release_has_the_same_plan_running_and_stopped_and_starts_aft
     node.set_binary(Some(old));
     node.start().await?;
     node.stop().await?;
+
+    let steps = json!([
+        format!("Restart node 1 with {SOFTWARE_VERSION}, one at a time. You can still roll back."),
+        "Run `ottla cluster upgrade finalize`."
+    ]);
+    ensure!(running["steps"] == steps && running["targetLevel"] == NEWEST.0, "{running:#}");
+    let release = running["nodes"][0]["version"].as_str().context("no version")?;
+    let effect = running["irreversible"][0].as_str().unwrap_or_default();
+    ensure!(effect.contains(release) && effect.contains("can no longer start"), "{running:#}");
     scratch.done();
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Users and quotas outlast an upgrade to feature level 10, restarts, and a backup that becomes a new cluster.
 //!
-//! The nodes begin as the release that `OTTLA_OLD_BIN` names, or else with their feature level capped at 9.
+//! The nodes begin with their feature level capped at 9, and as the release that `OTTLA_OLD_BIN` names, if it is set.
 
 use std::path::PathBuf;
 
@@ -93,10 +93,8 @@ async fn users_and_quotas_outlast_an_upgrade_restarts_and_a_backup() -> Result<(
     let scratch = Scratch::new("security-state")?;
     let mut cluster = Cluster::new(&scratch, 1, &["a"], None)?;
     for node in cluster.nodes() {
-        match std::env::var_os("OTTLA_OLD_BIN") {
-            Some(old) => node.set_binary(Some(PathBuf::from(old))),
-            None => node.set_env(LEVEL_MAX, "9"),
-        }
+        node.set_binary(std::env::var_os("OTTLA_OLD_BIN").map(PathBuf::from));
+        node.set_env(LEVEL_MAX, "9");
     }
     cluster.start().await?;
     let (controller, broker) = (&mut cluster.controllers[0], &mut cluster.brokers[0]);

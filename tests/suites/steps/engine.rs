@@ -11,15 +11,17 @@ use std::time::Duration;
 
 use ottla::Bytes;
 use ottla_env::delay;
+use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla as Server;
 use ottla_tests::process::Process;
 use ottla_tests::wait::Wait;
-use ottla_tests::{Scratch, short_or, tool};
+use ottla_tests::{Scratch, short_or};
 use tokio::process::Command;
 use tokio::sync::watch;
 
 use super::*;
+use crate::cluster::upgrade::old_binary;
 
 const INPUTS: [&str; 2] = ["books", "letters"];
 const ZONES: [&str; 3] = ["a"; 3];
@@ -179,7 +181,7 @@ async fn a_killed_engine_writes_the_output_of_an_undisturbed_one() -> Result<()>
     Ok(())
 }
 
-/// Restarts every node. The engine is also killed while every second node is down.
+/// Restarts every node, and finalizes the upgrade if there was one. The engine is also killed while every second node is down.
 async fn run_through_restarts(scratch: &Scratch, cluster: &mut Cluster) -> Result<()> {
     let bootstrap = cluster.bootstrap();
     let ottla = ottla::connect(&bootstrap).await?;
@@ -198,6 +200,8 @@ async fn run_through_restarts(scratch: &Scratch, cluster: &mut Cluster) -> Resul
             }
             node.start().await?;
         }
+        cluster.ask("cluster upgrade finalize").await?;
+        engine.until_progress(&ottla, &mut process).await?;
         Ok(process)
     };
     let (count, process) = Box::pin(send_words(&ottla, restarts)).await?;
@@ -223,25 +227,39 @@ async fn the_engine_writes_the_same_through_a_rolling_restart() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-long"]
-async fn endpoints_are_refused_until_an_upgrade_from_the_last_release_is_final() -> Result<()> {
+async fn the_engine_writes_the_same_through_an_upgrade_from_the_last_release() -> Result<()> {
     ottla_tests::isolate!(Heavy, "last-release");
     let scratch = Scratch::new("steps-upgrade")?;
     let mut cluster = new_cluster(&scratch)?;
-    let old = tool("last-release/ottla")?;
+    let old = old_binary()?;
     cluster.nodes().for_each(|node| node.set_binary(Some(old.clone())));
     cluster.start().await?;
-    let ottla = ottla::connect(&cluster.bootstrap()).await?;
+    cluster.nodes().for_each(|node| node.set_binary(None));
+    Box::pin(run_through_restarts(&scratch, &mut cluster)).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn endpoints_are_refused_until_an_upgrade_to_their_level_is_final() -> Result<()> {
+    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("steps-level")?;
+    let below = DOCUMENTS_FROM.0 - 1;
+    let mut server = Server::new(&scratch, "ottla")?.env(LEVEL_MAX, &below.to_string());
+    server.start().await?;
+    let ottla = ottla::connect(&server.bootstrap()).await?;
     let factory = StepFactory::new(&ottla);
     ottla.create_topic(TOPIC, 1, &[]).await?;
-    expect_error(factory.input(NAME, config()).await, ErrorKind::Invalid, "earlier release")?;
-    for node in cluster.nodes() {
-        node.set_binary(None);
-        node.stop().await?;
-        node.start().await?;
-    }
     expect_error(factory.input(NAME, config()).await, ErrorKind::Invalid, "level")?;
-    cluster.ask("cluster upgrade finalize").await?;
-    Box::pin(run_through_restarts(&scratch, &mut cluster)).await?;
+    server.remove_env(LEVEL_MAX);
+    server.stop().await?;
+    server.start().await?;
+    expect_error(factory.input(NAME, config()).await, ErrorKind::Invalid, "level")?;
+    server.ask("cluster upgrade finalize").await?;
+    let input = factory.input(NAME, config()).await?;
+    send(&ottla, numbered(0..2)).await?;
+    ensure!(numbers(&next_step(&input).await?) == [0, 1]);
     scratch.done();
     Ok(())
 }
