@@ -8,7 +8,7 @@
 //!
 //! The code is in [`ottla_node`] and [`ottla_operations`], whose errors are typed.
 //! This crate presents it with `anyhow` errors. Its names and signatures stay the same between
-//! releases; `tests/released_api.rs` holds them. The other crates of the workspace are internal.
+//! releases; `tests/released_api/` holds them. The other crates of the workspace are internal.
 //!
 //! The default feature `cli` builds the binary. A program that needs only the library turns it off,
 //! and adds `cloud` for buckets and `rest` for the REST API.

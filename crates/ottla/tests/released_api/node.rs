@@ -1,13 +1,5 @@
-//! Every public item of the library in release 0.2.0, with its signature.
-//!
-//! Most of this file is checked by the compiler. A change that breaks it breaks programs of users:
-//! add to the library instead. Structs are taken apart without `..`, because a new field breaks a
-//! program that builds one with a literal.
+//! A node, backup and restore.
 
-#![allow(clippy::unwrap_used, reason = "what tests are made of fails by panic, too")]
-
-use std::error::Error;
-use std::fmt::Debug;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -19,7 +11,7 @@ use ottla::{
     BackupReport, BrokerReport, COMMAND_HEADER, ClusterOptions, ClusterReport, ControllerReport,
     CopyProgress, DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions, OldCluster, OldState,
     Recommitted, RestoreReport, RestoredDirectory, StaleCopyCheck, WriteSettings, back_up,
-    object_store, parse_time, restore, utc,
+    object_store, parse_time, restore, restore_without_missing, utc,
 };
 use ottla_config::{Config, Roles, Sources};
 use ottla_control_api::ControlPlane;
@@ -37,17 +29,8 @@ use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-/// Compiles when a struct has exactly these public fields, of these types.
-macro_rules! fields {
-    ($name:ident { $($field:ident: $type:ty),+ }) => {
-        const _: fn($name) = |$name { $($field),+ }| {
-            $(let _: &$type = &$field;)+
-        };
-    };
-}
+use super::gives;
 
 type Wrapper<T> = Box<dyn FnOnce(Arc<T>) -> Arc<T> + Send>;
 type Observer = Box<dyn Fn(&Controller) + Send + Sync>;
@@ -104,6 +87,8 @@ const _: fn(NodeEnd) = |end| match end {
 
 type OpenedStore = Result<(StoreUrl, StoreOptions)>;
 
+const _: &str = COMMAND_HEADER;
+const _: Duration = DRAIN_MAX;
 const _: fn(&Config, Option<&str>) -> OpenedStore = object_store;
 const _: fn(TimestampMs) -> String = utc;
 const _: fn(&str, TimestampMs) -> Result<TimestampMs, String> = parse_time;
@@ -113,14 +98,12 @@ const _: fn(&ClusterOptions) -> bool = ClusterOptions::is_alone;
 const _: fn(&WriteSettings, &dyn Store) -> WriteOptions = WriteSettings::for_store;
 const _: fn(&Node) -> Option<SocketAddr> = Node::kafka_address;
 const _: fn(&Node) -> SocketAddr = Node::admin_address;
+const _: fn(&Node) -> BrokerId = Node::node_id;
 const _: fn(&Node) -> ClusterId = Node::cluster_id;
 const _: fn(&Node) -> &Controller = Node::controller;
 const _: fn(&Node) -> &Arc<Metrics> = Node::metrics;
 const _: fn(&mut StaleCopyCheck, AppliedIndex) -> Result<(), StartError> = StaleCopyCheck::compare;
 const _: fn(&StaleCopyCheck) -> bool = StaleCopyCheck::is_loss_accepted;
-
-/// Compiles when the future has this output, and can move to another thread.
-fn gives<T>(_: impl Future<Output = T> + Send) {}
 
 const _: fn(&NodeOptions, NodeEnvironment, Node) = |options, environment, node| {
     gives::<Result<Node>>(Node::start(options, environment));
@@ -133,6 +116,19 @@ const _: fn(&Arc<dyn Store>, RestoredDirectory, &Random) = |store, directory, ra
     gives::<Result<()>>(RestoredDirectory::check(&directory));
     gives::<Result<RestoreReport>>(restore(store, Some(directory), random));
 };
+
+const _: fn(Node, &Arc<dyn Store>, RestoredDirectory, &Random) =
+    |node, store, directory, random| {
+        gives::<Result<()>>(Node::try_stop(node));
+        gives::<Result<RestoreReport>>(restore_without_missing(store, Some(directory), random));
+    };
+
+signatures! { OldCluster {
+    local fn copy_to(
+        this: &OldCluster, new: &StoreAt, options: &StoreOptions, random: &Random,
+        progress: impl FnMut(CopyProgress)
+    ) -> Result<OldState>;
+} }
 
 const _: fn(&OldCluster, &StoreAt, &StoreOptions, &Random) = |old, new, options, random| {
     let mut last = CopyProgress::default();
@@ -149,25 +145,6 @@ const _: fn(StaleCopyCheck, &mut OpenedController, &Controller, &dyn Store, &Ran
         gives::<Result<()>>(check.accept_loss(controller, control, store, random));
         gives::<Result<()>>(check.write_height(controller, store, random));
     };
-
-const fn is_shared<T: Send + Sync + 'static>() {}
-const fn is_shown<T: Debug + Send + Sync>() {}
-const fn is_cloned<T: Clone + Debug + Send + Sync>() {}
-const fn is_value<T: Copy + Debug + Eq + Send + Sync>() {}
-const fn is_json<T: Clone + Debug + Eq + Serialize + DeserializeOwned + Send + Sync>() {}
-const fn is_error<T: Clone + Eq + Error + Send + Sync>() {}
-const fn has_default<T: Default + Debug + Send>() {}
-
-const _: () = {
-    is_shared::<Node>();
-    is_shown::<(OldCluster, OldState, Recommitted, RestoreReport, RestoredDirectory)>();
-    is_shown::<StaleCopyCheck>();
-    is_cloned::<(ClusterOptions, NodeOptions, WriteSettings)>();
-    is_value::<(BackupReport, CopyProgress)>();
-    is_json::<(BrokerReport, ClusterReport, ControllerReport)>();
-    is_error::<NodeEnd>();
-    has_default::<(CopyProgress, NodeEnvironment, Recommitted)>();
-};
 
 fn config(flags: &[(&'static str, &str)]) -> Config {
     let flags = flags.iter().map(|(flag, value)| (*flag, (*value).to_owned())).collect();
