@@ -4,6 +4,7 @@
 #   run.sh LIBRARY [PART...]    LIBRARY is libottla_c.so. The parts are those of PARTS below, by default all.
 #
 # Each language prints scenario.txt, runs its example of docs/languages.md, and has tests of its host.
+# interfaces/ compares its public items with those of the releases.
 set -euo pipefail
 PARTS=(valgrind java python node ruby c go)
 [ $# -gt 0 ] || { echo "usage: $0 LIBRARY [PART...]" >&2 && exit 2; }
@@ -31,6 +32,12 @@ prints() { # pattern command...
   grep -qx "$1" printed.txt
 }
 
+# Compares the facts that a command prints about a package with those of the releases.
+keeps_released_items() { # name command...
+  "${@:2}" >facts.txt
+  python3 "$here/interfaces/compare.py" "$1" <facts.txt
+}
+
 unpack_c() {
   tar -xzf "$packages"/libottla-*.tar.gz --strip-components=1
   export PKG_CONFIG_PATH=$PWD/lib/pkgconfig LD_LIBRARY_PATH=$PWD/lib PKG_CONFIG=$tools/bin/pkg-config
@@ -43,6 +50,7 @@ compile_c() { # source program
 
 test_c() {
   unpack_c
+  python3 "$here/interfaces/c_header.py" "$PWD/include" "-L$PWD/lib" -lottla
   compile_c "$here/scenario.c" scenario
   scenario ./scenario
   example c example.c
@@ -70,10 +78,12 @@ test_python() {
   local python=$tools/deploy-tests/bin/python
   "$python" -m pip install --quiet --no-index --no-compile --target from-wheel "$packages"/*.whl
   export PYTHONPATH=$PWD/from-wheel
+  keeps_released_items python "$python" "$here/interfaces/python_facts.py"
   cp "$here"/{scenario,test_host,test_steps}.py .
   scenario "$python" -X utf8 scenario.py
   example python test_example.py
   "$python" -m pytest -q -p no:cacheprovider --basetemp=temporary test_host.py test_steps.py test_example.py
+  "$python" -m pytest -q -p no:cacheprovider --basetemp=temporary "$here/interfaces"
   example python steps_example.py steps
   prints 'step 0: appended 0, discarded 2' "$python" steps_example.py
 
@@ -93,7 +103,8 @@ test_java() {
   jars=ottla.jar:$(echo "$tools"/java-binding/jna-*.jar)
   example java GreetingTest.java
   javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -d classes -cp "$jars:${junit[0]}:$tools/java/jars/*" \
-    "$here"/*.java GreetingTest.java
+    "$here"/*.java "$here/interfaces/JavaFacts.java" GreetingTest.java
+  keeps_released_items java "${java[@]}" -cp "classes:$jars:${junit[0]}" JavaFacts ottla.jar
   scenario "${java[@]}" -cp "classes:$jars" Scenario
   "${java[@]}" -cp "classes:$jars:${junit[0]}:$tools/java/jars/*" org.junit.platform.console.ConsoleLauncher execute \
     --disable-banner --disable-ansi-colors --fail-if-no-tests --select-class HostTest --select-class GreetingTest
@@ -102,6 +113,9 @@ test_java() {
 test_node() {
   echo '{"private": true}' >package.json
   npm install --offline --no-audit --no-fund --ignore-scripts --cache "$tools/binding-tests/npm-cache" "$packages"/*.tgz
+  # tests/lint/run.sh compares ottla.d.ts, and checks the classes against it.
+  keeps_released_items node node --input-type=module \
+    -e 'for (const [name, value] of Object.entries(await import("ottla"))) console.log(name + "\tis a " + typeof value)'
   cp "$here"/*.mjs .
   scenario node scenario.mjs
   NODE_PATH=$tools/node/node_modules node host.test.mjs
@@ -113,6 +127,7 @@ test_ruby() {
   export PATH=$tools/ruby/bin:$PATH GEM_HOME=$PWD/gems
   # conda's gemrc names another folder, and hides the gems that come with Ruby.
   gem install --norc --local --no-document "$packages"/*.gem
+  keeps_released_items ruby ruby "$here/interfaces/ruby_facts.rb"
   scenario ruby -w "$here/scenario.rb"
   ruby -w "$here/host_test.rb" --seed 1
   example ruby example.rb

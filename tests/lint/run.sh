@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck, ESLint, Checkstyle and go vet
 # on all of them, the warnings of cc and Ruby, mypy on Python outside of tests/, and tsc on the console and the npm package.
+# It also compares the types of that package with those of the releases, because TypeScript is among these tools.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -39,6 +40,8 @@ fi
 eslint --config .tools/linters/eslint.config.mjs "${javascript[@]}" || status=1
 tests/lint/types.sh || status=1
 tsc --project tests/lint/tsconfig.bindings.json --pretty false || status=1
+node tests/bindings/interfaces/typescript_facts.mjs bindings/node/ottla.d.ts .tools/linters/node_modules |
+  python3 -B tests/bindings/interfaces/compare.py typescript || status=1
 cc -fsyntax-only -std=c11 -Wall -Wextra -Wshadow -Wconversion -pedantic -Werror -Icrates/c/include "${c[@]}" || status=1
 for file in "${ruby[@]}"; do
   # Ruby's warnings do not change its status.
