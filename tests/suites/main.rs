@@ -23,6 +23,7 @@ mod harness;
 mod health;
 mod history;
 mod identity;
+mod interfaces;
 mod kill;
 mod late_requests;
 mod library;
