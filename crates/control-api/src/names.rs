@@ -343,14 +343,14 @@ mod tests {
             let stored = root.group(&name.into()).unwrap();
             assert!(NamespaceName::of_stored(stored.as_str()).is_default());
             assert_eq!(root.shown(ResourceType::Group, stored.as_str()), Some(name));
-            assert_eq!(red().shown(ResourceType::Group, stored.as_str()), None);
+            assert_eq!(scope().shown(ResourceType::Group, stored.as_str()), None);
             let rule = acl(PatternType::Prefixed, name, name);
             assert_eq!(root.shown_acl(&root.stored_acl(&rule)), Some(rule));
             let user = QuotaEntity::User(Some(name.into()));
             assert_eq!(root.shown_quota(&root.stored_quota(&user).unwrap()), Some(user));
         }
         assert_eq!(root.shown(ResourceType::Group, "~ottla~red~g"), None);
-        assert_eq!(red().allowing_reserved(true), red());
+        assert_eq!(scope().allowing_reserved(true), scope());
     }
 
     const OFFSETS: &str = "__consumer_offsets";

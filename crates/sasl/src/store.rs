@@ -21,7 +21,7 @@ pub trait CredentialStore: Send + Sync + 'static {
     /// The time of a user's last revocation.
     fn revoked(&self, principal: &Principal) -> Option<TimestampMs>;
 
-    /// The stored name of the user that logs in under a name, if it is of another namespace than `default`.
+    /// The stored name of the user that logs in under a name, if that differs: in a namespace, or when it is escaped.
     fn user_of_login(&self, _login: &str) -> Option<String> {
         None
     }

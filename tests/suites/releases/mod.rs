@@ -5,6 +5,7 @@ mod data_set;
 mod extensions;
 mod features;
 mod migration;
+mod names;
 mod plans;
 mod responses;
 

@@ -178,7 +178,7 @@ async fn a_root_of_version_1_signs_once_a_setting_names_it() -> Result<()> {
     ensure!(refused.contains("version 1") && refused.contains("--tls-v1-ca"), "{refused}");
     ensure!(!list_topics("ann", "--tls-v1-ca root.crt").await?.status.success());
     node.stop().await?;
-    ensure!(node.log().contains("tls.v1_ca_file"), "the log does not name the setting");
+    ensure!(node.output().contains("tls.v1_ca_file"), "the log does not name the setting");
 
     node.set_env("OTTLA__TLS__V1_CA_FILE", &path("tls.crt"));
     let (status, _, errors) = node.run("config check").await?;

@@ -160,7 +160,7 @@ async fn denials_and_quotas_for_names_with_a_comma_are_stored_with_a_warning() -
         site.says(&format!("{line} 2>&1"), 0, "is taken literally: a comma").await?;
     }
     let quota = json!({"parts": {"client-id": "e,f"}, "quota": "producer_byte_rate", "value": "9"});
-    let stored = site.api(ADMIN).put("/v1/quota", &quota).await?.json()?;
+    let stored = site.api(ADMIN).put("/v1/quota", &quota).await?.json(200)?;
     ensure!(stored["warning"].as_str().is_some_and(|text| text.contains("a comma")), "{stored}");
     for name in ["Doe, Jane", "c,d", "e,f"] {
         site.says("ottla quota list", 0, name).await?;
@@ -184,7 +184,7 @@ async fn the_variable_is_ignored_until_the_cluster_has_a_namespace() -> Result<(
         ottla acl create --allow-principal rita --operation describe --topic outer
         OTTLA_NAMESPACE=kafka-prod ottla profile create exported";
     site.run(setup, 0).await?;
-    let admin = site.node.admin();
+    let admin = format!("127.0.0.1:{}", site.node.admin_port());
     for value in ["kafka-prod", "Not_A_Name"] {
         for command in [
             "ottla topic describe outer",

@@ -103,7 +103,7 @@ impl SecuritySnapshot {
             .flatten()
     }
 
-    /// The stored name of the user that logs in under a name, if it is of another namespace than `default`.
+    /// The stored name of the user that logs in under a name, if that differs: in a namespace, or when it is escaped.
     pub fn user_of_login(&self, login: &str) -> Option<&Arc<str>> {
         self.users.of_login(login)
     }

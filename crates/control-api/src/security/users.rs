@@ -81,7 +81,7 @@ impl StoredUsers {
         let mut of_user = self.by_name.get(&user).cloned().unwrap_or_default();
         of_user[mechanism as usize] = stored;
         let exists = of_user.iter().any(Option::is_some);
-        let login = &user[NamespaceName::prefix_in(&user).len()..];
+        let login = NamespaceName::split(&user).1;
         if login.len() < user.len() {
             match exists {
                 true => self.by_login.insert(login.into(), Arc::clone(&user)),

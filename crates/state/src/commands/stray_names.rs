@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use ottla_control_api::stray_names::{RESERVED_START, StrayNames};
-use ottla_control_api::watch::Change;
+use ottla_control_api::view::Change;
 use ottla_format::command::{SecurityChange, SecurityEntry, SecurityTable};
 use ottla_model::{GroupId, TransactionalId};
 

@@ -78,10 +78,12 @@ fn use_topic(fixture: &mut Fixture, topic: u128, name: &str) -> [bool; 2] {
     [matches!(committed, CommandReply::OffsetsCommitted(Ok(_))), begun.is_ok()]
 }
 
-#[test]
-fn level_16_escapes_the_names_that_belong_to_no_namespace() {
-    // The second is the escaped form of the first.
-    const STRAY: [&str; 2] = ["~ottla~red~a", "~ottla~default~~ottla~red~a"];
+/// The second is the escaped form of the first.
+const STRAY: [&str; 2] = ["~ottla~red~a", "~ottla~default~~ottla~red~a"];
+
+/// A cluster that has had a user, a group and an open transaction under each stray name, and is now at level 16.
+/// Also returns the producers of the transactions.
+pub(super) fn with_stray_names() -> (Fixture, Vec<ProducerIdAndEpoch>) {
     let mut fixture = Fixture::at_level(14);
     create(&mut fixture, 10, "t");
     let mut producers = Vec::new();
@@ -104,6 +106,12 @@ fn level_16_escapes_the_names_that_belong_to_no_namespace() {
     assert_eq!(use_topic(&mut fixture, 10, "~ottla~blue~b"), [true; 2]);
 
     fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(16) });
+    (fixture, producers)
+}
+
+#[test]
+fn level_16_escapes_the_names_that_belong_to_no_namespace() {
+    let (mut fixture, producers) = with_stray_names();
     fixture.reload();
     let state = &fixture.state;
     let groups: Vec<&str> = state.groups.numbers.keys().map(GroupId::as_str).collect();

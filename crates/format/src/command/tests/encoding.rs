@@ -26,6 +26,7 @@ fn golden_commands_are_read_and_written_byte_for_byte() {
         ("commands_v13.bin", 13..=13),
         ("commands_v14.bin", 14..=14),
         ("commands_v15.bin", 15..=15),
+        ("commands_v16.bin", 16..=16),
     ] {
         let is_in_file = |command: &Command| levels.contains(&command.body.needed_level().0);
         let samples: Vec<Command> = samples().into_iter().filter(is_in_file).collect();

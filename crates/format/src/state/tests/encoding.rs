@@ -28,6 +28,7 @@ fn golden_records_are_read_and_written_byte_for_byte() {
         ("state_v4_level_13.bin", 13..=13),
         ("state_v4_level_14.bin", 14..=14),
         ("state_v4_level_15.bin", 15..=15),
+        ("state_v4_level_16.bin", 16..=16),
     ] {
         let is_in_file = |record: &StateRecord| {
             let level = feature_level::of_version(record.key().kind().levels(), record.version());

@@ -91,7 +91,7 @@ fn every_duration_takes_units_and_bare_seconds() {
 
 #[test]
 fn names_are_in_kebab_case_and_every_argument_has_help() {
-    let is_kebab = |name: &str| name.chars().all(|c| c.is_ascii_lowercase() || c == '-');
+    let is_kebab = |name: &str| name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-'));
     for (name, command) in tree(&command(), "ottla") {
         assert!(is_kebab(command.get_name()) && command.get_about().is_some(), "{name}");
         for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
