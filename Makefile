@@ -31,7 +31,7 @@ endif
 .DEFAULT_GOAL := help
 .PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
 	programs test-programs librdkafka tools test-tools release-tools simulations sim soak wide fuzz e2e suites faults torture endurance fix verify \
-	verify-library rustdoc deny bench scale test-deploy deploy-suites test-kubernetes test-flink library test-bindings
+	verify-library rustdoc deny bench scale test-deploy deploy-suites test-install test-kubernetes test-flink library test-bindings
 
 test test-release test-long simulations sim soak wide faults torture endurance: export OPTIMISED ?= 1
 # These describe the binary that users get.
@@ -82,13 +82,17 @@ release-phases:
 release-suites:
 	$(PHASE) $(TEST) --test suites -- --ignored cluster::upgrade clients::smoke
 
-test-long: ## Runs the checks outside CI: all suites at full length against the release binary, ten simulated hours, `verify-library`, `rustdoc`, `deny`
+test-long: ## Runs the checks outside CI: all suites at full length against the release binary, ten simulated hours, `verify-library`, `rustdoc`, `deny`, `test-install`
 	@$(REPORT) $(MAKE) long-phases
 
 long-phases: build tools release-tools
 	tests/tools/install.sh flink spark beam duckdb
 	OTTLA_LONG=1 $(MAKE) --keep-going suites simulations verify-library rustdoc deny ONLY=--include-ignored HOURS=10
 	$(PHASE) $(TEST) --lib -- --ignored
+	$(MAKE) test-install
+
+test-install: ## Installs the last commit with `cargo install --locked --git`, and serves a record with that binary
+	$(PHASE) tests/deploy/cargo_install.sh
 
 check: ## Runs the unit tests of all crates (ONLY=name for some)
 	@$(REPORT) $(MAKE) unit
