@@ -8,8 +8,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::Deref;
 
-use ottla_env::VitalTasks;
 use ottla_env::net::{self, Socket};
+use ottla_env::{VitalTasks, compiled_once};
 use ottla_service::{
     BrokerEnd, BrokerOptions, BrokerParts, ListenerOptions, RegisteredService, RunningService,
     ServiceStartError,
@@ -69,6 +69,7 @@ impl Deref for Broker {
 
 impl Broker {
     /// Starts a broker. Returns when clients can connect.
+    #[compiled_once]
     pub async fn start(
         mut options: BrokerOptions,
         parts: BrokerParts,

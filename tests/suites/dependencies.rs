@@ -17,7 +17,8 @@ use serde_json::Value;
 const MAY_USE: &[(&str, &str)] = &[
     ("model", ""),
     ("schemas", ""),
-    ("env", "model"),
+    ("compiled-once", ""),
+    ("env", "model compiled-once"),
     ("telemetry", "model"),
     ("config", "model"),
     ("format", "model"),
@@ -364,6 +365,20 @@ fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
         for dependency in only_tests {
             ensure!(!used.contains(dependency), "{name} uses {dependency} outside its tests");
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_plain_cargo_test_covers_every_crate_of_the_product() -> Result<()> {
+    // The C library has its tests in the suites, and the others are test programs.
+    let left_out = ["ottla-c", "ottla-tests", "ottla-benches", "ottla-sim", "ottla-fuzz"];
+    let metadata = metadata(&["--no-deps"])?;
+    for package in list(&metadata, "packages") {
+        let name = text(package, "name");
+        let is_default =
+            list(&metadata, "workspace_default_members").any(|id| *id == package["id"]);
+        ensure!(is_default != left_out.contains(&name), "check {name} in default-members");
     }
     Ok(())
 }

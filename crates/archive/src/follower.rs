@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use ottla_env::Clock;
+use ottla_env::{Clock, compiled_once};
 use ottla_model::{ClusterId, TimestampMs};
 use ottla_object_io::{Store, StoreErrorKind};
 use ottla_state::State;
@@ -49,6 +49,7 @@ impl ArchiveFollower {
     ///
     /// # Errors
     /// When the archive cannot be read.
+    #[compiled_once]
     pub async fn advance(&mut self) -> Result<bool, ArchiveError> {
         let cluster = self.state().cluster();
         let mut is_at_end = false;

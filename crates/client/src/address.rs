@@ -10,6 +10,7 @@ use std::sync::Arc;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_config::{is_secure_scheme, parse_address};
+use ottla_env::compiled_once;
 use ottla_model::HostPort;
 use ottla_model::admin_port::{ADMIN_LISTEN_CONFIG, realm_of};
 use ottla_monitor::ClusterReport;
@@ -49,6 +50,7 @@ impl ListenerSet {
     ///
     /// # Errors
     /// One line that says why none was reached.
+    #[compiled_once]
     pub async fn broker(&self, context: &Arc<ClientContext>) -> Result<KafkaClient, Failure> {
         if !self.bootstrap.is_empty() {
             return connect_to_bootstrap(context, &self.bootstrap).await;
@@ -68,6 +70,7 @@ impl ListenerSet {
     ///
     /// # Errors
     /// One line that says why no broker leads to one.
+    #[compiled_once]
     pub async fn admin(&self, context: &Arc<ClientContext>) -> Result<NodeClient, Failure> {
         let Some((last, earlier)) = self.admin.split_last() else {
             return find_admin_listener(context, &self.bootstrap).await;

@@ -7,7 +7,7 @@ use hyper::Method;
 use hyper::header::{AUTHORIZATION, CONNECTION, UPGRADE, WWW_AUTHENTICATE};
 use hyper::http::request::Builder;
 use hyper::upgrade::Upgraded;
-use ottla_env::{delay, net};
+use ottla_env::{compiled_once, delay, net};
 use ottla_model::admin_port::{COMMAND_HEADER, NAMESPACE_HEADER, TUNNEL_PROTOCOL};
 use ottla_model::{HostPort, NamespaceName, printable};
 use ottla_monitor::ClusterReport;
@@ -82,6 +82,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// One line that says why there is no answer.
+    #[compiled_once]
     pub async fn cluster(&self) -> Result<ClusterReport, Failure> {
         self.read(&self.exchange(Method::GET, "/cluster").await?, from_json).await
     }
@@ -210,6 +211,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// One line that says why there is no answer.
+    #[compiled_once]
     pub async fn metrics(&self) -> Result<String, Failure> {
         let answer = self.exchange(Method::GET, "/metrics").await?;
         self.read(&answer, |body| body.contains("ottla_").then(|| body.to_owned())).await
@@ -219,6 +221,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// One line that says why it was not executed, or may not have been.
+    #[compiled_once]
     pub async fn order(&self, order: &str) -> Result<(), Failure> {
         let path = format!("/{order}");
         let give_up_at = Instant::now() + self.context.deadline.within(LEADER_WITHIN);
@@ -242,6 +245,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// One line that says why it is refused.
+    #[compiled_once]
     pub async fn tunnel(&self, node: &HostPort) -> Result<Option<Upgraded>, Failure> {
         let path = format!("/tunnel/{}", percent_encoded(&node.to_string()));
         let request = self.request(Method::POST, &path);
@@ -254,6 +258,7 @@ impl NodeClient {
     }
 
     /// Whether the listener answers at all.
+    #[compiled_once]
     pub async fn is_alive(&self) -> bool {
         // The next listener needs a part of `--timeout` too.
         let within = ALIVE_WITHIN.min(self.context.deadline.within(Duration::MAX) / 2);
@@ -265,6 +270,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// The node's reason, or why there is no answer.
+    #[compiled_once]
     pub async fn readiness(&self) -> Result<(), Failure> {
         let answer = self.send(self.request(Method::GET, "/readyz")).await?;
         self.read(&answer, |body| body.starts_with("ready").then_some(())).await

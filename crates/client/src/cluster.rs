@@ -12,7 +12,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::MetadataResponse;
 use kafka_protocol::protocol::{Request, StrBytes};
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::{HostPort, NamespaceName, printable};
 use tokio::time::Instant;
 
@@ -54,6 +54,7 @@ impl ClusterClient {
     }
 
     /// A client of the same brokers within a namespace.
+    #[compiled_once]
     pub async fn within(&self, namespace: &NamespaceName) -> Result<Self, Failure> {
         let first = KafkaClient::connect_within(&self.context, &self.addresses, Some(namespace));
         Self::open(first.await?).await
@@ -145,6 +146,7 @@ impl ClusterClient {
         Ok(response)
     }
 
+    #[compiled_once]
     async fn connect(&mut self, broker: &HostPort) -> Result<KafkaClient, Failure> {
         let brokers = std::slice::from_ref(broker);
         let mut connection =

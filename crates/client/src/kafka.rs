@@ -13,8 +13,8 @@ use kafka_protocol::messages::{
     MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
-use ottla_env::delay;
 use ottla_env::net::{self, Socket};
+use ottla_env::{compiled_once, delay};
 use ottla_model::admin_port::NAMESPACE_TAG;
 use ottla_model::{ClusterId, HostPort, NamespaceName, printable};
 use ottla_wire::apis::Api;
@@ -164,6 +164,7 @@ impl KafkaClient {
     ///
     /// # Errors
     /// The reason of the first that has refused the credentials, or else that of each.
+    #[compiled_once]
     pub async fn connect_to_suitable(
         context: &Arc<ClientContext>,
         listeners: &[HostPort],
@@ -272,36 +273,62 @@ impl KafkaClient {
         request: &R,
     ) -> Result<R::Response, Failure> {
         if let Some(session) = self.session.filter(ClientSaslSession::is_due) {
-            let namespace = self.namespace.take();
-            let renewed = Box::pin(sasl::renew(self, session)).await;
-            self.namespace = namespace;
-            self.session = Some(renewed?);
+            self.renew(session).await?;
         }
         self.send(version, request).await
     }
 
-    /// [`Self::call`] without a look at the session.
+    #[compiled_once]
+    async fn renew(&mut self, session: ClientSaslSession) -> Result<(), Failure> {
+        let namespace = self.namespace.take();
+        let renewed = sasl::renew(self, session).await;
+        self.namespace = namespace;
+        self.session = Some(renewed?);
+        Ok(())
+    }
+
+    /// [`Self::call`] without a look at the session. Only the encoding is compiled for each type of request.
     pub(super) async fn send<R: Request>(
         &mut self,
         version: i16,
         request: &R,
     ) -> Result<R::Response, Failure> {
-        let context = Arc::clone(&self.context);
-        let (broker, is_first) = (self.broker.clone(), self.last == 0);
-        let is_probed = is_first && context.security.kafka_tls.is_none();
-        let exchange =
-            timeout(context.deadline.within(RESPONSE_TIMEOUT), self.exchange(version, request));
-        let error = tokio::select! {
-            biased;
-            exchanged = exchange => match exchanged {
-                Ok(Ok(response)) => return Ok(response),
-                Ok(Err(error)) => error,
-                Err(_) => return Err(context.deadline.no_answer(&broker, RESPONSE_TIMEOUT)),
-            },
-            failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_probed => {
-                return Err(failure);
-            }
+        let is_first = self.last == 0;
+        let exchanged = match EncodedRequest::new(version, request) {
+            Ok(encoded) => self.exchange_in_time(encoded).await?,
+            Err(error) => Err(error),
         };
+        match exchanged.and_then(|body| decode_response::<R>(version, body)) {
+            Ok(response) => Ok(response),
+            Err(error) => Err(self.failure_of(error, is_first).await),
+        }
+    }
+
+    /// Fails after the time for a response, or when the port turns out to be another service's.
+    #[compiled_once]
+    async fn exchange_in_time(
+        &mut self,
+        request: EncodedRequest,
+    ) -> Result<anyhow::Result<Bytes>, Failure> {
+        let context = Arc::clone(&self.context);
+        let broker = self.broker.clone();
+        let is_probed = self.last == 0 && context.security.kafka_tls.is_none();
+        let exchange =
+            timeout(context.deadline.within(RESPONSE_TIMEOUT), self.exchange_encoded(request));
+        tokio::select! {
+            biased;
+            exchanged = exchange => {
+                exchanged.map_err(|_| context.deadline.no_answer(&broker, RESPONSE_TIMEOUT))
+            }
+            failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_probed => Err(failure),
+        }
+    }
+
+    /// Explains a failed exchange. `is_first`: it was the first of the connection.
+    #[compiled_once]
+    async fn failure_of(&mut self, error: anyhow::Error, is_first: bool) -> Failure {
+        let context = Arc::clone(&self.context);
+        let broker = self.broker.clone();
         let reason = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
             Some(io::ErrorKind::UnexpectedEof) => "the connection was closed".to_owned(),
             _ => printable(&format!("{error:#}")),
@@ -309,7 +336,7 @@ impl KafkaClient {
         if is_first
             && let Some(failure) = Box::pin(mismatch(&context, &broker, &self.head, &reason)).await
         {
-            return Err(failure);
+            return failure;
         }
         let advice = match is_first {
             true => "check that it is a Kafka port (--bootstrap), and see the broker's log",
@@ -319,7 +346,7 @@ impl KafkaClient {
             }
             false => "see `ottla cluster health` and the broker's log",
         };
-        Err(Failure::new(format!("{broker}: {reason}")).with_advice(advice))
+        Failure::new(format!("{broker}: {reason}")).with_advice(advice)
     }
 
     /// Sends a request and reads its response. The caller bounds the time.
@@ -328,6 +355,13 @@ impl KafkaClient {
         version: i16,
         request: &R,
     ) -> anyhow::Result<R::Response> {
+        let body = self.exchange_encoded(EncodedRequest::new(version, request)?).await?;
+        decode_response::<R>(version, body)
+    }
+
+    /// Returns the body of the response.
+    async fn exchange_encoded(&mut self, request: EncodedRequest) -> anyhow::Result<Bytes> {
+        let EncodedRequest { key, version, header_version, body } = request;
         self.last = self.last % i32::MAX + 1;
         let client_id = self.context.security.client_id.as_deref().unwrap_or(CLIENT_ID);
         let client_id = match &self.namespace {
@@ -336,14 +370,12 @@ impl KafkaClient {
             None => text(client_id),
         };
         let header = RequestHeader::default()
-            .with_request_api_key(R::KEY)
+            .with_request_api_key(key)
             .with_request_api_version(version)
             .with_correlation_id(self.last)
             .with_client_id(Some(client_id));
         let mut start = BytesMut::new();
-        header.encode(&mut start, R::header_version(version))?;
-        let key = Api::find(R::KEY).expect("a request has the key of an API").key;
-        let body = MessageCodec::request(key, version).encode(request)?;
+        header.encode(&mut start, header_version)?;
         let length = u32::try_from(start.len() + body.len())?.to_be_bytes();
         self.socket.write_all_buf(&mut Buf::chain(&length[..], start).chain(body)).await?;
         self.socket.flush().await?;
@@ -364,15 +396,38 @@ impl KafkaClient {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let mut frame = Bytes::from(frame);
-        ResponseHeader::decode(&mut frame, key.response_header_version(version))?;
-        let response = MessageCodec::response(key, version).decode(&mut frame)?;
-        anyhow::ensure!(
-            !frame.has_remaining(),
-            "{} unexpected bytes after the response",
-            frame.remaining()
-        );
-        Ok(response)
+        ResponseHeader::decode(&mut frame, api_key(key).response_header_version(version))?;
+        Ok(frame)
     }
+}
+
+/// A request without its header.
+struct EncodedRequest {
+    key: i16,
+    version: i16,
+    header_version: i16,
+    body: Bytes,
+}
+
+impl EncodedRequest {
+    fn new<R: Request>(version: i16, request: &R) -> anyhow::Result<Self> {
+        let body = MessageCodec::request(api_key(R::KEY), version).encode(request)?;
+        Ok(Self { key: R::KEY, version, header_version: R::header_version(version), body })
+    }
+}
+
+fn decode_response<R: Request>(version: i16, mut body: Bytes) -> anyhow::Result<R::Response> {
+    let response = MessageCodec::response(api_key(R::KEY), version).decode(&mut body)?;
+    anyhow::ensure!(
+        !body.has_remaining(),
+        "{} unexpected bytes after the response",
+        body.remaining()
+    );
+    Ok(response)
+}
+
+fn api_key(key: i16) -> ottla_wire::apis::ApiKey {
+    Api::find(key).expect("a request has the key of an API").key
 }
 
 /// The error, if a first request has failed because the port needs another protocol or credentials.

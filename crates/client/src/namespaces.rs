@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyper::Method;
+use ottla_env::compiled_once;
 use ottla_model::{NamespaceName, counted};
 use ottla_monitor::observer::NamespaceFigures;
 use schemars::JsonSchema;
@@ -121,6 +122,7 @@ impl NodeClient {
     }
 
     /// A namespace with its contents.
+    #[compiled_once]
     pub async fn namespace(&self, name: &NamespaceName) -> Result<NamespaceInventory, Failure> {
         self.get(&format!("/v1/namespace?name={name}")).await
     }
@@ -135,6 +137,7 @@ impl NodeClient {
     }
 
     /// Sets limits of a namespace, and removes those without a value.
+    #[compiled_once]
     pub async fn alter_namespace(
         &self,
         name: &NamespaceName,
@@ -175,6 +178,7 @@ impl NodeClient {
     }
 
     /// Fails unless the node acts within this client's namespace. An earlier release would ignore it.
+    #[compiled_once]
     pub async fn confirm_namespace(&self) -> Result<(), Failure> {
         let Some(wanted) = self.namespace.as_ref().filter(|name| !name.is_default()) else {
             return Ok(());

@@ -75,8 +75,7 @@ pub trait TypedCalls: ControlPlane {
         command: TypedRequest<CommandBody, K>,
     ) -> impl Future<Output = Result<AppliedCommand<K::Value>, CallError>> + Send + use<Self, K>
     {
-        let proposed = self.propose(command.request);
-        async move { proposed.await?.typed::<K>() }
+        typed_reply::<K>(self.propose(command.request))
     }
 
     /// [`ControlPlane::query`] for one of the [`queries`](crate::queries).
@@ -84,9 +83,21 @@ pub trait TypedCalls: ControlPlane {
         &self,
         query: TypedRequest<Query, K>,
     ) -> impl Future<Output = Result<K::Value, CallError>> + Send {
-        let asked = self.query(query.request);
-        async move { K::value(asked.await?).map_err(|other| CallError::unexpected(&other)) }
+        typed_result::<K>(self.query(query.request))
     }
+}
+
+// These two are outside the trait, so that they are not compiled again for each implementation of the control plane.
+async fn typed_reply<K: ReplyKind<CommandReply>>(
+    proposed: CallFuture<AppliedCommand>,
+) -> Result<AppliedCommand<K::Value>, CallError> {
+    proposed.await?.typed::<K>()
+}
+
+async fn typed_result<K: ReplyKind<QueryResult>>(
+    asked: futures_util::future::BoxFuture<'_, Result<QueryResult, CallError>>,
+) -> Result<K::Value, CallError> {
+    K::value(asked.await?).map_err(|other| CallError::unexpected(&other))
 }
 
 impl<C: ControlPlane + ?Sized> TypedCalls for C {}

@@ -10,6 +10,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use ottla_env::compiled_once;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -77,6 +78,7 @@ impl SessionStatus {
     }
 
     /// Follows the renewals of a session of this length, until their sender is gone.
+    #[compiled_once]
     pub async fn follow(&self, mut renewed: watch::Receiver<Instant>, session: Duration) {
         let session = session.max(SESSION_OVERDUE_MIN);
         let mut steady_from = Instant::now();

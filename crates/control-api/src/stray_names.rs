@@ -17,7 +17,7 @@ use crate::{CallError, ControlPlane};
 pub const RESERVED_START: &str = "~ottla~";
 
 /// The groups of one query.
-const PAGE_GROUPS: u32 = 1_000;
+const PAGE_GROUPS: usize = 1_000;
 
 /// Tells stray names from others, in a cluster below [`ESCAPED_NAMES_FROM`].
 #[derive(Debug)]

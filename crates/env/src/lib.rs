@@ -20,11 +20,12 @@ pub mod simulation;
 mod stoppable_task;
 mod vital;
 
-pub use blocking::{block_thread, spawn_blocking};
+pub use blocking::{BlockingWork, block_thread, spawn_blocking};
 pub use clock::Clock;
 pub use directories::{make_durable_below, make_durable_directory, sync_directory};
 pub use disk_turns::{DiskTurns, SyncTurn};
 pub use files::{is_out_of_files, open_files_limit, open_patiently, raise_open_files_limit};
+pub use ottla_compiled_once::compiled_once;
 pub use random::Random;
 pub use stoppable_task::StoppableTask;
 pub use vital::VitalTasks;
@@ -35,4 +36,44 @@ use std::time::Duration;
 #[allow(clippy::disallowed_methods, reason = "this is the door")]
 pub async fn delay(pause: Duration) {
     tokio::time::sleep(pause).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::compiled_once;
+
+    struct Shelf {
+        name: String,
+        _guard: Arc<()>,
+    }
+
+    impl Shelf {
+        #[compiled_once]
+        async fn into_name(self, _guard: Arc<()>) -> String {
+            self.name
+        }
+
+        #[compiled_once]
+        async fn pick(
+            &self,
+            (mut at, other): (usize, &str),
+            test: fn(&str) -> bool,
+        ) -> Option<&str> {
+            at += other.len();
+            Some(self.name.get(at..)?).filter(|rest| test(rest))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_future_that_is_compiled_once_owns_its_unused_arguments_until_it_ends() {
+        let guard = Arc::new(());
+        let shelf = Shelf { name: "abcd".to_owned(), _guard: Arc::clone(&guard) };
+        assert_eq!(shelf.pick((1, "x"), |rest| rest.len() == 2).await, Some("cd"));
+        let future = shelf.into_name(Arc::clone(&guard));
+        assert_eq!(Arc::strong_count(&guard), 3);
+        assert_eq!(future.await, "abcd");
+        assert_eq!(Arc::strong_count(&guard), 1);
+    }
 }

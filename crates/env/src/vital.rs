@@ -14,6 +14,9 @@ use tokio::task::JoinHandle;
 
 use crate::simulation::is_simulated;
 
+/// Any task. tokio's code for a task is compiled again for each type of future.
+type BoxedTask = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// A set of vital tasks; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct VitalTasks {
@@ -34,6 +37,10 @@ impl VitalTasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> JoinHandle<()> {
+        self.spawn_boxed(name, Box::pin(task))
+    }
+
+    fn spawn_boxed(&self, name: &'static str, task: BoxedTask) -> JoinHandle<()> {
         let missed = self.guard(name);
         tokio::spawn(async move {
             let _missed = missed;
@@ -53,8 +60,17 @@ impl VitalTasks {
         thread_name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<()> {
+        self.spawn_boxed_thread(name, thread_name, Box::pin(task))
+    }
+
+    fn spawn_boxed_thread(
+        &self,
+        name: &'static str,
+        thread_name: &'static str,
+        task: BoxedTask,
+    ) -> io::Result<()> {
         if is_simulated() {
-            self.spawn(name, task);
+            self.spawn_boxed(name, task);
             return Ok(());
         }
         let runtime = runtime::Builder::new_current_thread().enable_time().build()?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use ottla_env::{delay, spawn_blocking};
+use ottla_env::{compiled_once, delay, spawn_blocking};
 use ottla_model::{BatchProducer, NamespaceName, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use ottla_monitor::ClusterReporter;
 use ottla_monitor::inspection::NodeRequest;
@@ -49,6 +49,7 @@ struct TimedPoint<'a> {
 
 impl MetricsTopicWriter {
     /// Makes a round after each interval in which this broker is the writer. Never returns.
+    #[compiled_once]
     pub async fn run(self) {
         let mut has_failed = false;
         let mut pause = self.interval;

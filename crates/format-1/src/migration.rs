@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_env::disk::Disk;
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_model::{BrokerId, FeatureLevel};
 use ottla_object_io::Store;
 
@@ -36,6 +36,7 @@ impl Migration {
     ///
     /// # Errors
     /// When the files are damaged, do not belong to `store`, or cannot be written.
+    #[compiled_once]
     pub async fn run(self, store: &dyn Store) -> Result<(), MigrationError> {
         let (disk, data_dir) = (Arc::clone(&self.disk), self.data_dir.clone());
         let Some(directory) = spawn_blocking(move || V1Directory::open(disk, &data_dir)).await??

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{AuthorSource, BrokerInfo, GroupStore, OFFSET_PAGE, SessionStatus};
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{CommittedOffset, EntityConfigs};
 use ottla_model::{BrokerId, ClientKey, ClientName, GroupId, PartitionId};
 use ottla_storage::budget::Reservation;
@@ -271,6 +271,7 @@ impl GroupCoordinator {
     /// control plane. Any broker can answer, whether it coordinates the group or not (G1). `memory` and
     /// `deadline` are those of the client's request, which may ask for many groups. `memory` grows with each
     /// page of offsets. Without room for one, the next is not read.
+    #[compiled_once]
     pub async fn fetch_offsets(
         &self,
         group: &GroupId,
@@ -300,6 +301,7 @@ impl GroupCoordinator {
     }
 
     /// The partitions in which an open transaction has an offset of the group, in order.
+    #[compiled_once]
     pub async fn pending_offsets(
         &self,
         group: &GroupId,

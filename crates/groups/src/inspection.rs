@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::{GroupSummary, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::GroupKind;
 use ottla_model::{BrokerId, ClientKey, GroupId};
 use ottla_storage::budget::Reservation;
@@ -31,6 +32,7 @@ const LISTED_GROUP_BYTES: usize = 256;
 impl GroupCoordinator {
     /// DescribeGroups: the state and the members of one group. `memory` and `deadline` are those of the
     /// client's request, which may ask for many groups.
+    #[compiled_once]
     pub async fn describe(
         &self,
         group: &GroupId,
@@ -48,6 +50,7 @@ impl GroupCoordinator {
 
     /// The state and the members of one consumer group or share group, like
     /// [`GroupCoordinator::describe`].
+    #[compiled_once]
     pub async fn describe_consumers(
         &self,
         (group, kind): (&GroupId, GroupKind),
@@ -77,6 +80,7 @@ impl GroupCoordinator {
     }
 
     /// The same for one of these coordinators. A group that another broker has in memory is listed as it is stored.
+    #[compiled_once]
     pub async fn list_of(
         &self,
         (coordinators, own): (Coordinators, BrokerId),

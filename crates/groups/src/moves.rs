@@ -8,6 +8,7 @@
 //! An overdue session releases all groups. Their members get fresh sessions when the groups are loaded again.
 
 use ottla_control_api::BrokerInfo;
+use ottla_env::compiled_once;
 use ottla_model::BrokerId;
 use tracing::info;
 
@@ -18,6 +19,7 @@ use super::placement::Coordinators;
 impl GroupCoordinator {
     /// Releases groups after each change of the serving brokers. Never returns. Dropping it is safe
     /// at any moment.
+    #[compiled_once]
     pub async fn release_moved_groups(&self) {
         let mut known = (Vec::new(), false);
         loop {

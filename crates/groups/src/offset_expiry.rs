@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use ottla_control_api::names::NameScope;
 use ottla_control_api::{CallError, OldOffsets};
+use ottla_env::compiled_once;
 use ottla_model::{ClientName, GroupId, PartitionId, TopicId, TopicName};
 use tracing::debug;
 
@@ -21,6 +22,7 @@ use super::request::GroupDeletion;
 impl GroupCoordinator {
     /// Deletes old offsets of the loaded groups every [`limits::OFFSETS_EXPIRY_INTERVAL`]. Never returns.
     /// Dropping it is safe at any moment.
+    #[compiled_once]
     pub async fn expire_offsets(&self) {
         loop {
             ottla_env::delay(limits::OFFSETS_EXPIRY_INTERVAL).await;

@@ -9,6 +9,7 @@
 //! that a fenced registration released, and that could not be loaded before.
 
 use ottla_control_api::CallError;
+use ottla_env::compiled_once;
 use ottla_model::GroupId;
 use tracing::debug;
 
@@ -19,6 +20,7 @@ use super::limits;
 impl GroupCoordinator {
     /// Loads the groups of this broker that have members, now and every [`limits::SCAN_INTERVAL`].
     /// Never returns. Dropping it is safe at any moment.
+    #[compiled_once]
     pub async fn load_groups_with_members(&self) {
         loop {
             if let Err(error) = self.scan().await {

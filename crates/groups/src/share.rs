@@ -1,5 +1,6 @@
 //! The coordinator's part of share groups: their members.
 
+use ottla_env::compiled_once;
 use ottla_format::command::GroupKind;
 use ottla_model::{GroupId, NamespaceName};
 
@@ -10,6 +11,7 @@ use super::{
 
 impl GroupCoordinator {
     /// ShareGroupHeartbeat. A member with a negative epoch leaves.
+    #[compiled_once]
     pub async fn share_heartbeat(
         &self,
         group: &GroupId,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
+use ottla_env::compiled_once;
 use ottla_storage::budget::FrameReservation;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -61,6 +62,7 @@ impl PendingBody {
     }
 
     /// Reads all. Memory is reserved as the bytes arrive, so a length that a client only claims costs nothing.
+    #[compiled_once]
     pub async fn read(&mut self, caller: &HttpCaller, bytes_max: usize) -> HttpResult<WholeBody> {
         let budget = &caller.memory().bodies;
         let bytes_max = bytes_max.min(budget.total() / 2);
@@ -141,6 +143,7 @@ impl BodyChunks {
     ///
     /// # Errors
     /// When the client is silent for long or breaks off, its login ends, or the node stops or was paused.
+    #[compiled_once]
     pub async fn next(&mut self) -> Option<HttpResult<Bytes>> {
         if self.body.is_empty() {
             return None;

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use ottla_env::compiled_once;
 use ottla_service::Caller;
 
 use crate::activity::ConnectionActivity;
@@ -49,6 +50,7 @@ impl HttpCaller {
     ///
     /// # Errors
     /// 413 for more than the whole budget, and 503 after a long wait.
+    #[compiled_once]
     pub async fn reserve(&self, bytes: usize) -> HttpResult<HttpReservation> {
         let reserved = in_time(self.memory().bodies.reserve(self.key(), bytes)).await?;
         reserved.map_err(|error| too_large(error.max))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 
 use crate::error::{IcebergError, IcebergErrorKind, IcebergResult};
 use crate::limits::PUT_ATTEMPTS;
@@ -125,6 +125,7 @@ impl LocatedFiles {
     }
 
     /// Reads a file that the metadata refers to.
+    #[compiled_once]
     pub async fn read(&self, uri: &str) -> IcebergResult<Bytes> {
         let Some(path) = self.path_of(uri) else {
             return Err(IcebergError::invalid(format!(
@@ -137,6 +138,7 @@ impl LocatedFiles {
     }
 
     /// Reads a data file of ours.
+    #[compiled_once]
     pub async fn read_data(&self, path: &str, size: u64) -> IcebergResult<Bytes> {
         match self.files.get_range(path, 0..size).await {
             Ok(bytes) => Ok(bytes),
@@ -146,6 +148,7 @@ impl LocatedFiles {
     }
 
     /// Writes a file for a commit under a new name, and returns its path.
+    #[compiled_once]
     pub async fn write(
         &self,
         kind: OwnFileKind,

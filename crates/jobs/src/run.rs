@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::{CallError, ControlPlane, OpError, TypedCalls as _, commands, queries};
+use ottla_env::compiled_once;
 use ottla_format::command::{
     AcquireLease, Fenced, JobChange, JobCheckpoint, JobDefinition, JobUpdate, ReportJob,
 };
@@ -95,6 +96,7 @@ impl JobRun {
     ///
     /// # Panics
     /// For a built-in job.
+    #[compiled_once]
     pub async fn save(&mut self, bytes: Bytes) -> Result<(), JobError> {
         let (lease, _) = self.lease.ok_or(JobError::LeaseOver)?;
         if bytes.len() > JOB_DATA_BYTES_MAX {
@@ -132,6 +134,7 @@ impl JobRun {
     ///
     /// # Errors
     /// When the control plane does not answer.
+    #[compiled_once]
     pub async fn acquire(&mut self, job: JobId) -> Result<LeaseAnswer, CallError> {
         let slot = Arc::clone(&self.slot);
         let Some(author) = self.author().filter(|_| !self.progress.is_abandoned()) else {

@@ -8,7 +8,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::ApiVersionsRequest;
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::kafka::text;
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::OwnedReceipt;
 pub use ottla_format::owned::{
     DocumentEntry, DocumentWrite, OwnedChange, OwnedCommit, OwnedDocuments, OwnedHold,
@@ -44,6 +44,7 @@ impl OwnedClient {
     ///
     /// # Errors
     /// Without DESCRIBE on the id, or when the cluster has no such documents.
+    #[compiled_once]
     pub async fn read(&mut self, id: &str, prefix: &str) -> Result<OwnedDocuments> {
         self.ottla.instance().run(self.link.read_owned(id, prefix)).await
     }
@@ -52,6 +53,7 @@ impl OwnedClient {
     ///
     /// # Errors
     /// Without WRITE on the id or READ on a held topic, beyond a bound, or when the outcome is unknown.
+    #[compiled_once]
     pub async fn change(&mut self, id: &str, change: &OwnedChange) -> Result<OwnedOutcome> {
         self.ottla.instance().run(self.link.change_owned(id, change)).await
     }
@@ -60,6 +62,7 @@ impl OwnedClient {
     ///
     /// # Errors
     /// When the archive stays late.
+    #[compiled_once]
     pub async fn await_archive(&mut self, id: &str, version: OwnedVersion) -> Result<bool> {
         self.ottla.instance().run(self.link.await_owned_archive(id, version)).await
     }
@@ -68,6 +71,7 @@ impl OwnedClient {
     ///
     /// # Errors
     /// When no broker answers.
+    #[compiled_once]
     pub async fn list(&mut self, kind: &str, key: &str) -> Result<Vec<OwnerSummary>> {
         self.ottla.instance().run(self.link.list_owners(kind, key)).await
     }
@@ -76,6 +80,7 @@ impl OwnedClient {
     ///
     /// # Errors
     /// When it has none, or its writer keeps changing them.
+    #[compiled_once]
     pub async fn delete(&mut self, id: &str) -> Result<()> {
         self.ottla.instance().run(self.link.delete_owned(id)).await
     }

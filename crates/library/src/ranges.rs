@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
 use ottla_wire::batch;
 use ottla_wire::fetched::{AbortedProducers, end_of};
@@ -95,6 +95,7 @@ impl RangeFetcher {
     }
 
     /// Looks a topic up.
+    #[compiled_once]
     pub async fn topic(&mut self, name: &str, may_create: bool) -> Result<RangeTopic> {
         let look_up = self.cursor.source.topics(Some(name), may_create);
         let topic = self.ottla.instance().run(look_up).await?.pop().ok_or_else(incomplete)?;
@@ -108,6 +109,7 @@ impl RangeFetcher {
     }
 
     /// The offset of each partition at a start.
+    #[compiled_once]
     pub async fn offsets(&mut self, topic: &RangeTopic, start: Start) -> Result<Vec<i64>> {
         let key = |id: PartitionId| key_of(&topic.name, topic.client_id, id.index);
         let keys: Vec<_> = topic.partition_ids().map(key).collect();
@@ -115,6 +117,7 @@ impl RangeFetcher {
     }
 
     /// Returns a result for each range, after half a second at most if there are no records. The first ranges have priority.
+    #[compiled_once]
     pub async fn fetch(
         &mut self,
         ranges: &[RangeToFetch],

@@ -10,6 +10,7 @@ use ottla_control_api::{
 use ottla_control_plane::limits::MEMBER_SILENT;
 use ottla_control_plane::raft::ask_leader;
 use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
+use ottla_env::compiled_once;
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -92,6 +93,7 @@ impl ClusterReporter {
     ///
     /// # Errors
     /// When no leader answers, with the reason.
+    #[compiled_once]
     pub async fn report(&self) -> Result<ClusterReport, String> {
         self.explained(self.leader_report()).await
     }
@@ -128,6 +130,7 @@ impl ClusterReporter {
     }
 
     /// The node ids of the brokers that have stopped or vanished, and are not forgotten.
+    #[compiled_once]
     pub async fn absent(&self) -> Result<Vec<i32>, String> {
         let absent = self.explained(self.control.absent_brokers()).await?;
         Ok(absent.iter().map(|one| one.author.broker.0).collect())
@@ -137,6 +140,7 @@ impl ClusterReporter {
     ///
     /// # Errors
     /// When no leader answers, with the reason. The order may have been executed then.
+    #[compiled_once]
     pub async fn order_broker(&self, node: BrokerId, order: BrokerOrder) -> Result<bool, String> {
         let brokers = self.explained(self.control.registered_brokers()).await?;
         let Some(broker) = brokers.iter().find(|broker| broker.author.broker == node) else {
@@ -169,6 +173,7 @@ impl ClusterReporter {
     ///
     /// # Errors
     /// When no leader answers, with the reason. An order may have been executed then.
+    #[compiled_once]
     pub async fn ask_leader(&self, request: QuorumRequest) -> Result<QuorumReply, String> {
         match ask_leader(&self.roll.peers, self.roll.controllers.all(), &request).await {
             Ok(reply) => Ok(reply),

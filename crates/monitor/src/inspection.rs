@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ottla_env::compiled_once;
 use ottla_model::{BrokerId, HostPort};
 use ottla_rpc::{Method, RpcError};
 use schemars::JsonSchema;
@@ -98,6 +99,7 @@ pub(crate) fn is_of_earlier_release(error: &RpcError) -> bool {
 impl ClusterReporter {
     /// The RPC addresses of all nodes with the ids that are certain, and whether a leader has listed them. Otherwise
     /// they are this node and the controllers.
+    #[compiled_once]
     pub async fn nodes(&self) -> (BTreeMap<String, Option<i32>>, bool) {
         let Ok(Ok(leader)) = timeout(NODE_LIST_TIME_MAX, self.leader_facts()).await else {
             return (self.addresses(None), false);

@@ -6,7 +6,7 @@ use futures_util::future::select_all;
 use ottla_broker::{Broker, BrokerStartError};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
-use ottla_env::{Clock, StoppableTask};
+use ottla_env::{Clock, StoppableTask, compiled_once};
 use ottla_jobs::{JobHost, JobKind};
 use ottla_links::{LinkSecret, link_job};
 use ottla_model::{BrokerProfile, JobId};
@@ -84,6 +84,7 @@ pub(crate) struct NodeJobs {
 }
 
 impl NodeJobs {
+    #[compiled_once]
     pub async fn start(
         context: &StartContext<'_>,
         rpc: &NodeRpc,
@@ -137,6 +138,7 @@ impl NodeJobs {
     }
 
     /// Waits until the session or a supervisor ends by itself.
+    #[compiled_once]
     pub async fn ended(&self) -> NodeEnd {
         let failures = || select_all(self.tasks.iter().map(|task| Box::pin(task.failed())));
         let failed = if_some((!self.tasks.is_empty()).then(failures));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{CallError, ControlPlane, retry};
-use ottla_env::{Random, StoppableTask, delay};
+use ottla_env::{Random, StoppableTask, compiled_once, delay};
 use ottla_model::BrokerAuthor;
 use tokio::sync::watch;
 
@@ -29,6 +29,7 @@ impl RetentionDeclaration {
     ///
     /// # Errors
     /// When the control plane refuses it for another reason.
+    #[compiled_once]
     pub async fn start(mut self) -> Result<StoppableTask, CallError> {
         let first = match self.declare().await {
             first @ (Ok(()) | Err(CallError::FeatureLevel { .. })) => first,

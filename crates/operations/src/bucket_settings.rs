@@ -1,5 +1,6 @@
 //! The bucket's own settings, as far as they matter to an operator.
 
+use ottla_env::compiled_once;
 use ottla_object_io::{BucketRules, BucketWarning, StoreOptions, StoreUrl};
 
 /// See the module.
@@ -17,6 +18,7 @@ pub struct BucketSettings {
 
 impl BucketSettings {
     /// Reads the settings of the bucket at this URL. Other stores have none.
+    #[compiled_once]
     pub async fn read(url: &StoreUrl, options: &StoreOptions) -> Self {
         Self::new(&BucketRules::read(url, options).await.unwrap_or_default())
     }

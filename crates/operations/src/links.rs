@@ -8,7 +8,7 @@ use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::http::percent_encoded;
 use ottla_config::show_duration;
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_links::reports::{
     CreateLinkOptions, CreatedLink, LinkPhase, LinkPlan, LinkStatus, LinkSummary, LinkedTopicState,
     SwitchReport, VerifyStep,
@@ -122,6 +122,7 @@ impl LinkClient {
     }
 
     /// Makes these topics of a link writable, or all, once the source is quiet and all is copied.
+    #[compiled_once]
     pub async fn promote(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
         let body = json!({"topics": topics});
         let mut reason = "checking that the source is quiet".to_owned();
@@ -144,11 +145,13 @@ impl LinkClient {
     }
 
     /// Makes these topics of a link writable, or all, without its source.
+    #[compiled_once]
     pub async fn fail_over(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
         self.order(name, "failover", &json!({"topics": topics})).await
     }
 
     /// Compares these topics of a link, or all, with their source. Returns the sum of all steps.
+    #[compiled_once]
     pub async fn verify(&self, name: &str, topics: &[String]) -> Result<VerifyStep, Failure> {
         let mut sum = VerifyStep::default();
         progress::begin("comparing");

@@ -3,6 +3,7 @@
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::http::percent_encoded;
+use ottla_env::compiled_once;
 use ottla_model::counted;
 use ottla_pipelines::AppliedPipeline;
 use serde::de::IgnoredAny;
@@ -100,6 +101,7 @@ impl PipelineClient {
     }
 
     /// Runs a failed instance again, or all.
+    #[compiled_once]
     pub async fn retry(
         &self,
         name: &str,
@@ -111,6 +113,7 @@ impl PipelineClient {
     }
 
     /// Forgets a failed instance, or all.
+    #[compiled_once]
     pub async fn discard(
         &self,
         name: &str,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ottla_env::compiled_once;
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
 use ottla_tls::Acceptor;
@@ -29,6 +30,7 @@ impl CallerCheck {
     }
 
     /// The connection of an admitted caller.
+    #[compiled_once]
     pub async fn admit(
         &self,
         socket: Socket,

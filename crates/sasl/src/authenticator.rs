@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use ottla_env::Clock;
+use ottla_env::{Clock, compiled_once};
 use ottla_model::{NamespaceName, Principal, SaslMechanism, ScramMechanism};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
@@ -201,6 +201,7 @@ impl Authenticator {
 
     /// The key of delegation tokens; `None` without a secret and a bootstrap user. `cluster` is that of
     /// [`ServerExchange::new`](crate::ServerExchange::new).
+    #[compiled_once]
     pub async fn token_key(&self, cluster: &[u8]) -> Option<TokenKey> {
         let secret = self.token_secret.clone().or_else(|| {
             let bootstrap = self.bootstrap.lock();
@@ -321,10 +322,7 @@ impl Authenticator {
     /// The stored name of the user that a client names. The stored name of a namespace's user names nobody.
     pub(crate) fn user_of_login(&self, login: &str) -> String {
         if NamespaceName::is_reserved(login) {
-            return match self.store.has_escaped_names() {
-                true => NamespaceName::escaped(login).into(),
-                false => String::new(),
-            };
+            return self.store.user_of_login(login).unwrap_or_default();
         }
         let stored = self.store.user_of_login(login).filter(|_| !self.is_bootstrap_user(login));
         stored.unwrap_or_else(|| login.to_owned())

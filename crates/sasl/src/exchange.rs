@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_env::compiled_once;
 use ottla_model::{NamespaceName, SaslMechanism};
 
 use crate::plain::check_authzid;
@@ -69,6 +70,7 @@ impl ServerExchange {
     ///
     /// # Errors
     /// See [`LoginError`], and [`Self::failure_text`].
+    #[compiled_once]
     pub async fn step(&mut self, message: &[u8]) -> Result<ServerStep, LoginError> {
         let step = match std::mem::replace(&mut self.stage, ExchangeStage::Ended) {
             ExchangeStage::First => self.first(message).await,

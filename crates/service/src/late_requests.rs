@@ -22,6 +22,7 @@ use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AuthorSource, CallError, CallFuture, ControlPlane, Query, QueryResult,
 };
+use ottla_env::compiled_once;
 use ottla_format::command::{CommandBody, CommandReply, EnvelopeSender, NamespaceIdentity};
 use ottla_format::feature_level::ENVELOPES_FROM;
 use ottla_model::{BrokerAuthor, FeatureLevel};
@@ -45,6 +46,7 @@ pub struct RequestFence {
 
 impl RequestFence {
     /// Waits until the broker has lost more sessions than `known`.
+    #[compiled_once]
     pub async fn until_session_lost(&self, known: u64) {
         if self.lost_sessions.clone().wait_for(|lost| *lost > known).await.is_err() {
             std::future::pending::<()>().await;

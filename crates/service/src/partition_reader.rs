@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{OffsetsTopicQueries, PartitionBounds, TimestampQuery};
+use ottla_env::compiled_once;
 use ottla_model::{ClientKey, Offset, PartitionId, TimestampMs};
 use ottla_storage::read::{
     FetchParams, FetchPartition, FetchPartitions, FetchedPartition, IsolationLevel, ReadError,
@@ -38,6 +39,7 @@ impl PartitionReader {
     }
 
     /// Fetches records: one result for each partition, in the order of the request. See [`Reader::fetch`].
+    #[compiled_once]
     pub async fn fetch(&self, fetch: FetchParams) -> Vec<FetchedPartition> {
         if fetch.partitions.has_topic(OFFSETS_TOPIC_ID) {
             self.fetch_with_offsets(fetch).await
@@ -47,6 +49,7 @@ impl PartitionReader {
     }
 
     /// The current offsets of a partition.
+    #[compiled_once]
     pub async fn bounds(&self, partition: PartitionId) -> Result<PartitionBounds, ReadError> {
         if partition.topic == OFFSETS_TOPIC_ID {
             self.offsets.bounds(partition.index).await
@@ -56,6 +59,7 @@ impl PartitionReader {
     }
 
     /// The offset at which a reader of all records begins: the log start, or the oldest record of the offsets topic.
+    #[compiled_once]
     pub async fn oldest_offset(&self, partition: PartitionId) -> Result<Offset, ReadError> {
         if partition.topic == OFFSETS_TOPIC_ID {
             self.offsets.oldest_offset(partition.index).await

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_control_api::{AuthorSource, CallError, OpError, ProducerIdAllocation, retry};
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences, SkippedSequences};
 use ottla_model::ProducerId;
 use tokio::sync::Mutex;
@@ -68,6 +68,7 @@ impl ProducerIds {
     }
 
     /// An id that no other producer has or will get.
+    #[compiled_once]
     pub async fn next(&self) -> Result<ProducerId, ProducerIdError> {
         let Ok(mut block) = timeout(limits::CHANGE_WAIT_MAX, self.block.lock()).await else {
             let reason = "another request waits for producer ids, without a reply";

@@ -2,6 +2,7 @@
 //!
 //! `broker` has the whole order of a stop, and `connection::farewell` the part of a producer's connection.
 
+use ottla_env::compiled_once;
 use tokio::sync::watch;
 
 /// How far a stop has come. It never goes back.
@@ -54,6 +55,7 @@ impl StopProgress {
     }
 
     /// Waits until no connection is open.
+    #[compiled_once]
     pub async fn until_disconnected(&self) {
         // Not an error: this holds the sender.
         let _ = self.connections.subscribe().wait_for(|count| *count == 0).await;
@@ -65,6 +67,7 @@ impl StopProgress {
     }
 
     /// Waits until no producer remains.
+    #[compiled_once]
     pub async fn until_producers_left(&self) {
         // Not an error: this holds the sender.
         let _ = self.producers.subscribe().wait_for(|count| *count == 0).await;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::Clock;
+use ottla_env::{Clock, compiled_once};
 use ottla_model::TimestampMs;
 use ottla_telemetry::Metrics;
 use rustls::pki_types::UnixTime;
@@ -128,6 +128,7 @@ impl Certificates {
     }
 
     /// Waits until a client's certificate has any [`Invalidity`].
+    #[compiled_once]
     pub async fn until_untrusted(&self, peer: &PeerCertificate) -> Invalidity {
         self.until(peer, |_| true).await
     }
@@ -152,6 +153,7 @@ impl Certificates {
     }
 
     /// Follows the changes of the files, and keeps the metrics of expiry. Never returns.
+    #[compiled_once]
     pub async fn keep_current(self: Arc<Self>, metrics: Arc<Metrics>) {
         self.report_expiry(&metrics);
         let Some((settings, files)) = self.source.clone() else {

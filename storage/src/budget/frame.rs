@@ -1,5 +1,6 @@
 //! The reservation of a frame that is still being received.
 
+use ottla_env::compiled_once;
 use ottla_model::ClientKey;
 
 use super::state::Demand;
@@ -27,6 +28,7 @@ impl FrameReservation {
     }
 
     /// Waits for `bytes` more. Safe to cancel.
+    #[compiled_once]
     pub async fn grow(&mut self, bytes: usize) {
         let UnfinishedFrame { budget, client, number } = &self.frame;
         let demand = Demand { client: *client, bytes, frame: Some(*number) };

@@ -52,6 +52,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use ottla_env::compiled_once;
 use ottla_model::ClientKey;
 use ottla_telemetry::metrics::{Gauge, SecondsCounter};
 use ottla_wire::limits::FRAME_BYTES_MAX;
@@ -120,6 +121,7 @@ impl Budget {
     }
 
     /// Waits until `bytes` are free and it is the turn of `client`. Safe to cancel.
+    #[compiled_once]
     pub async fn reserve(
         &self,
         client: ClientKey,

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, WeakShared, join_all};
 use ottla_control_api::view::ObjectRef;
+use ottla_env::compiled_once;
 use ottla_format::object::TimeIndex;
 use ottla_model::{ClusterId, ObjectName, ObjectOrigin};
 use ottla_object_io::{ReadCause, Store, StoreError, keys};
@@ -122,6 +123,7 @@ impl BlockReader {
     }
 
     /// Reads the time index of a merged object from the store; `None` when it has none.
+    #[compiled_once]
     pub async fn read_time_index(
         &self,
         object: &ObjectRef,

@@ -1,7 +1,7 @@
 //! Carrying out the plan of one merge.
 
 use ottla_control_api::{MergeAssignment, PlannedExtent, retry};
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_format::command::{CompactedPartition, FinishMerge};
 use ottla_jobs::JobProgress;
 use ottla_model::{JobOutput, Offset};
@@ -56,6 +56,7 @@ impl Merger {
     ///
     /// # Errors
     /// When it ended early. What was committed before stays.
+    #[compiled_once]
     pub async fn merge(
         &self,
         assigned: &MergeAssignment,

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ObjectRef};
+use ottla_env::compiled_once;
 use ottla_format::object::TimeIndex;
 use ottla_model::{ClientKey, ExtentFlags, ObjectName, TimestampMs};
 use ottla_object_io::{ReadCause, StoreError, StoreErrorKind};
@@ -33,6 +34,7 @@ impl TimeIndexes {
 
     /// The index of an object; `None` when it has no readable one. Concurrent callers wait for one read. A read that the
     /// store refused is not remembered.
+    #[compiled_once]
     pub async fn read(
         &self,
         blocks: &BlockReader,

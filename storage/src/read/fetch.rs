@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::CallError;
+use ottla_env::compiled_once;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::batch_positions::BatchStart;
@@ -26,6 +27,7 @@ const UNPLANNED_READS_TIME: Duration = Duration::from_secs(2);
 impl Reader {
     /// Fetches records: one result for each partition, in the order of the request. Waits up to
     /// `max_wait` for `min_bytes`, unless a partition has an error.
+    #[compiled_once]
     pub async fn fetch(&self, mut fetch: FetchParams) -> Vec<FetchedPartition> {
         fetch.max_bytes = fetch.max_bytes.min(FETCH_BYTES_MAX);
         let deadline = Instant::now() + fetch.max_wait;

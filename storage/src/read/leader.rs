@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
 use ottla_control_api::{CallError, ExtentPage, FindExtents, PartitionBounds, TimestampQuery};
+use ottla_env::compiled_once;
 use ottla_model::{AbortedRange, ExtentFlags, Offset, PartitionId};
 use ottla_object_io::ReadCause;
 use tokio::time::timeout;
@@ -29,6 +30,7 @@ pub(super) struct LeaderExtents {
 
 impl Reader {
     /// A partition's current offsets: the leader's, or newer ones of the view.
+    #[compiled_once]
     pub async fn bounds(&self, partition: PartitionId) -> Result<PartitionBounds, ReadError> {
         #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
         let reply = self.control.partition_bounds(partition);

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
 use ottla_control_api::{CallError, TimestampQuery};
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_model::{ClientKey, Offset, PartitionId, TimestampMs};
 use ottla_object_io::ReadCause;
 use ottla_wire::batch::BATCH_HEADER_BYTES;
@@ -63,6 +63,7 @@ impl Reader {
     /// The offset and timestamp of the record that a query selects, among those visible with
     /// `isolation`; `None` when there is none. Waits for memory and for permits in the share of
     /// `client`. It has no time-out: the caller drops it at its own deadline.
+    #[compiled_once]
     pub async fn offset_at(
         &self,
         client: ClientKey,

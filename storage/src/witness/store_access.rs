@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_model::{BrokerId, ClusterId};
 use ottla_object_io::{
     DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store, StoreError,
@@ -85,6 +85,7 @@ impl StoreAccess {
 
     /// Deletes this broker's probes, if it wrote any since the last call. After a failure, the call that follows the
     /// next probe deletes them.
+    #[compiled_once]
     pub async fn clean_up(&self) {
         if !std::mem::take(&mut self.seen().has_probes) {
             return;

@@ -16,7 +16,6 @@ use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
-use tokio::task::JoinHandle;
 
 use super::{WITHIN, until};
 
@@ -48,7 +47,7 @@ fn topic_of(group: usize) -> String {
 /// Members of all groups that join together, and leave together when `stay` is dropped.
 struct Members {
     stay: Arc<()>,
-    copies: Vec<JoinHandle<Result<()>>>,
+    copies: Vec<ottla_env::BlockingWork<Result<()>>>,
 }
 
 impl Members {

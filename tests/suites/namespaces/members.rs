@@ -11,7 +11,6 @@ use ottla_tests::wait::{SOON, Wait, within};
 use parking_lot::Mutex;
 use rdkafka::Message;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use tokio::task::JoinHandle;
 
 pub const PROTOCOLS: [&str; 2] = ["classic", "consumer"];
 
@@ -39,7 +38,7 @@ pub struct ReadingGroup {
 /// It leaves its group when it is dropped.
 pub struct ReadingMember {
     is_leaving: Arc<AtomicBool>,
-    reading: JoinHandle<()>,
+    reading: ottla_env::BlockingWork<()>,
 }
 
 impl ReadingGroup {

@@ -11,7 +11,7 @@ use ottla_control_api::namespace_limits::{
     REPORT_INTERVAL, RateKey,
 };
 use ottla_control_api::{CallError, fair_share};
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_model::BrokerId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -54,6 +54,7 @@ impl NamespaceAccounting {
     }
 
     /// Answers the report of a broker.
+    #[compiled_once]
     pub async fn grant(&self, report: NamespaceReport) -> Result<NamespaceGrants, CallError> {
         let now = Instant::now();
         let needs_stored_bytes = report.needs_stored_bytes;

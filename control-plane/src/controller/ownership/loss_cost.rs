@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use ottla_control_api::{ObjectStanding, Query, QueryResult};
+use ottla_env::compiled_once;
 use ottla_model::{ObjectId, ObjectName};
 use ottla_object_io::{FolderListing, Store, StoreError, keys};
 
@@ -26,6 +27,7 @@ pub struct LossCost {
 
 impl LossCost {
     /// Counts it, with a listing of the bucket and a read of the archive.
+    #[compiled_once]
     pub async fn count(store: &dyn Store, copy: &State) -> Result<Self, StoreError> {
         let cluster = copy.cluster();
         let listing = FolderListing::new(store, keys::object_folders(cluster));

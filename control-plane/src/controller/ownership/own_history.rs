@@ -6,6 +6,7 @@
 
 use std::io;
 
+use ottla_env::compiled_once;
 use ottla_format::claim::{Claim, ClaimKind, EntryMark};
 use ottla_format::command::Command;
 use ottla_format::raft_entry::EntryContent;
@@ -147,6 +148,7 @@ impl OwnHistory {
     ///
     /// # Errors
     /// When the log cannot be read.
+    #[compiled_once]
     pub async fn compare(&self, marks: &BucketMarks) -> io::Result<HistoryComparison> {
         let compared = self.compare_as(line_of(&self.state), marks).await?;
         if compared.divergence.is_none() {
@@ -160,6 +162,7 @@ impl OwnHistory {
     ///
     /// # Errors
     /// When the log cannot be read.
+    #[compiled_once]
     pub async fn state_at_end(&self) -> io::Result<State> {
         let mut state = self.state.clone();
         let end = self.log.ends().1.map_or(0, |last| last.index + 1);

@@ -1,6 +1,7 @@
 //! The steps of a start that concern the bucket: the comparison, an accepted loss, the claim and the archive.
 
 use ottla_control_api::{CallError, TypedCalls as _, commands};
+use ottla_env::compiled_once;
 use ottla_format::vote::VoteRecord;
 use ottla_model::AppliedIndex;
 use ottla_object_io::StoreError;
@@ -46,6 +47,7 @@ impl OpenedController {
     ///
     /// # Errors
     /// Those of the disk.
+    #[compiled_once]
     pub async fn begin_after_loss(&self) -> Result<(), StartError> {
         let OpenedFiles { log, identity, .. } = &self.files;
         let term = log.vote().map_or(0, |vote| vote.term) + TERMS_AFTER_LOSS;

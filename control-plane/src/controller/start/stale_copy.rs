@@ -26,7 +26,7 @@
 //! brokers that have registered since the first.
 
 use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, commands, retry};
-use ottla_env::{Random, delay};
+use ottla_env::{Random, compiled_once, delay};
 use ottla_model::{AppliedIndex, ArchiveLine, BrokerId, ClusterId, HostPort};
 use ottla_object_io::{Store, StoreError, keys, read_heights, write_height};
 use ottla_rpc::Peers;
@@ -127,6 +127,7 @@ impl StaleCopyCheck {
     }
 
     /// The same for a history whose log ends with the entry `last`.
+    #[compiled_once]
     pub async fn verify_history(
         &mut self,
         history: &OwnHistory,
@@ -172,6 +173,7 @@ impl StaleCopyCheck {
     ///
     /// # Errors
     /// When the original answers.
+    #[compiled_once]
     pub async fn refuse_living_original(
         &self,
         peers: &Peers,
@@ -225,6 +227,7 @@ impl StaleCopyCheck {
     ///
     /// # Errors
     /// Those of the disk.
+    #[compiled_once]
     pub async fn prepare(&mut self, opened: &mut OpenedController) -> Result<bool, StartError> {
         self.examine(&opened.history()).await?;
         let last = opened.last_entry();
@@ -248,6 +251,7 @@ impl StaleCopyCheck {
     /// # Errors
     /// When the control plane or the store does not answer, or the history that is given up still runs. The next
     /// start can repeat it.
+    #[compiled_once]
     pub async fn accept_loss(
         &mut self,
         controller: &Controller,
@@ -294,6 +298,7 @@ impl StaleCopyCheck {
     ///
     /// # Errors
     /// When the store does not answer. The next start can repeat it.
+    #[compiled_once]
     pub async fn write_height(
         self,
         controller: &Controller,

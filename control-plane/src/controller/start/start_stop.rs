@@ -22,7 +22,7 @@ use futures_util::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::WaitError;
 use ottla_control_api::ControlPlane;
-use ottla_env::{Clock, Random, VitalTasks, spawn_blocking};
+use ottla_env::{Clock, Random, VitalTasks, compiled_once, spawn_blocking};
 use ottla_format::feature_level::FeatureLevel;
 use ottla_format::raft_entry::{LogId, Membership};
 use ottla_model::{AppliedIndex, ClusterId};
@@ -122,6 +122,7 @@ impl Controller {
 
     /// Waits until this controller has applied everything that was committed before this call. That needs a
     /// leader, and takes as long as there is none: the caller sets the bound.
+    #[compiled_once]
     pub async fn until_caught_up(&self) {
         self.until_holds(self.until_led().await).await;
         self.raft.runtime_config().elect(true);
@@ -145,6 +146,7 @@ impl Controller {
     }
 
     /// Waits until a leader answers, and returns the last entry that was committed by then.
+    #[compiled_once]
     pub async fn until_led(&self) -> AppliedIndex {
         loop {
             if let Some(committed) = self.control.read_index().await {
@@ -235,6 +237,7 @@ impl Controller {
 
     /// Waits until the controller has failed by itself (a disk that is full or broken, a defect), and
     /// returns the reason. The process should exit then. Pends for ever otherwise.
+    #[compiled_once]
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
@@ -313,6 +316,7 @@ impl OpenedController {
     ///
     /// # Errors
     /// One line for the person who starts it. Nothing is left running.
+    #[compiled_once]
     pub async fn open(
         options: ControllerOptions,
         random: &Random,

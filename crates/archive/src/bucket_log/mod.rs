@@ -24,7 +24,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{Clock, Random, StoppableTask};
+use ottla_env::{Clock, Random, StoppableTask, compiled_once};
 use ottla_format::raft_entry::Entry;
 use ottla_model::{AppliedIndex, ClusterId};
 use ottla_object_io::{Store, StoreError};
@@ -158,6 +158,7 @@ impl BucketLog {
     }
 
     /// Whether no other process has taken over. An idle owner notices that only after seconds otherwise.
+    #[compiled_once]
     pub async fn is_current(&self) -> bool {
         self.ask(LogRequest::Confirm).await
     }

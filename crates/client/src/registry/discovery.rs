@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::header::WWW_AUTHENTICATE;
 use hyper::{Method, StatusCode};
+use ottla_env::compiled_once;
 use ottla_model::HostPort;
 use ottla_model::admin_port::realm_of;
 use serde_json::Value;
@@ -39,6 +40,7 @@ impl AdvertisedRegistry {
     ///
     /// # Errors
     /// When the broker does not answer.
+    #[compiled_once]
     pub async fn ask(client: &mut KafkaClient) -> Result<Self, Failure> {
         let metadata = client.brokers().await?;
         let mut brokers: Vec<_> = broker_addresses(&metadata).into_iter().collect();
@@ -71,6 +73,7 @@ impl AdvertisedRegistry {
     ///
     /// # Errors
     /// When the broker has no registry, or that address leads to none of this cluster.
+    #[compiled_once]
     pub async fn connect(&self) -> Result<RegistryClient, Failure> {
         let listen = self.listen.as_deref().map(str::parse::<SocketAddr>).transpose().map_err(|_| {
             Failure::new(format!("broker {} serves no schema registry; set registry.listen on the brokers, or {NAME_IT}", self.broker))

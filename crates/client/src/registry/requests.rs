@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use hyper::Method;
+use ottla_env::compiled_once;
 use ottla_schemas::SchemaKey;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -98,12 +99,14 @@ impl RegistryClient {
     }
 
     /// The prefixes of the contexts other than the default one, such as `:.test:`.
+    #[compiled_once]
     pub async fn context_prefixes(&self) -> RegistryOutcome<Vec<String>> {
         let names: Vec<String> = if_supported(self.get("/contexts").await)?.unwrap_or_default();
         Ok(names.into_iter().filter(|name| name != ".").map(|name| format!(":{name}:")).collect())
     }
 
     /// The subjects of all contexts.
+    #[compiled_once]
     pub async fn subjects(
         &self,
         visibility: RemoteVisibility,
@@ -119,6 +122,7 @@ impl RegistryClient {
     }
 
     /// The numbers of a subject's versions. An unknown subject has none.
+    #[compiled_once]
     pub async fn versions(
         &self,
         subject: &str,
@@ -129,6 +133,7 @@ impl RegistryClient {
     }
 
     /// One version of a subject.
+    #[compiled_once]
     pub async fn version(
         &self,
         subject: &str,
@@ -140,6 +145,7 @@ impl RegistryClient {
     }
 
     /// The versions of a subject itself. Its other routes answer for its alias, if it has one.
+    #[compiled_once]
     pub async fn own_versions(
         &self,
         subject: &str,
@@ -169,6 +175,7 @@ impl RegistryClient {
     }
 
     /// The compatibility level of a subject, also an inherited one.
+    #[compiled_once]
     pub async fn effective_level(&self, subject: &str) -> RegistryOutcome<Option<String>> {
         let path = format!("{}?defaultToGlobal=true", scope_path("config", subject));
         let config: RemoteConfig = found(self.get(&path).await)?.unwrap_or_default();
@@ -176,6 +183,7 @@ impl RegistryClient {
     }
 
     /// The schema with an id or a GUID. `subject` selects the context of an id.
+    #[compiled_once]
     pub async fn schema(
         &self,
         key: SchemaKey,
@@ -190,6 +198,7 @@ impl RegistryClient {
     }
 
     /// The live version of a subject that has this schema.
+    #[compiled_once]
     pub async fn look_up(
         &self,
         subject: &str,
@@ -219,6 +228,7 @@ impl RegistryClient {
     }
 
     /// Checks a schema against one version, or else as a registration would.
+    #[compiled_once]
     pub async fn check(
         &self,
         subject: &str,
@@ -233,6 +243,7 @@ impl RegistryClient {
 
     /// Deletes one version, or all. A permanent deletion needs a soft one first.
     /// Returns whether there was something to delete.
+    #[compiled_once]
     pub async fn delete(
         &self,
         subject: &str,
@@ -244,6 +255,7 @@ impl RegistryClient {
     }
 
     /// The own settings of a subject or a context's prefix. An empty `scope` is the registry.
+    #[compiled_once]
     pub async fn config(&self, scope: &str) -> RegistryOutcome<RemoteConfig> {
         let mut config: RemoteConfig =
             found(self.get(&scope_path("config", scope)).await)?.unwrap_or_default();
@@ -260,17 +272,20 @@ impl RegistryClient {
     }
 
     /// Removes all own settings of a scope.
+    #[compiled_once]
     pub async fn delete_config(&self, scope: &str) -> RegistryOutcome<()> {
         self.remove(&scope_path("config", scope)).await.map(drop)
     }
 
     /// The own mode of a scope, such as `READONLY`.
+    #[compiled_once]
     pub async fn mode(&self, scope: &str) -> RegistryOutcome<Option<String>> {
         let mode: Option<RemoteMode> = if_supported(self.get(&scope_path("mode", scope)).await)?;
         Ok(mode.map(|mode| mode.mode))
     }
 
     /// Sets or removes the own mode of a scope, also of one that has versions.
+    #[compiled_once]
     pub async fn set_mode(&self, scope: &str, mode: Option<&str>) -> RegistryOutcome<()> {
         let path = scope_path("mode", scope);
         let Some(mode) = mode else { return self.remove(&path).await.map(drop) };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{EntityConfigs, security_in_configs};
 use ottla_format::feature_level::SECURITY_TABLES_FROM;
 use ottla_model::{AppliedIndex, FeatureLevel};
@@ -55,6 +55,7 @@ impl SecurityFeed {
     }
 
     /// Returns when the control plane has stopped.
+    #[compiled_once]
     pub async fn follow(&self, control: &dyn ControlPlane, random: Random) {
         let mut awaited = self.awaited.subscribe();
         let mut back_off = BackOff::new(random);

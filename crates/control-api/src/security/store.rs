@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{CommandBody, CommandReply, NamespaceIdentity, replies};
 use ottla_format::feature_level::SECURITY_TABLES_FROM;
 use ottla_model::{AppliedIndex, FeatureLevel};
@@ -123,11 +123,13 @@ impl SecurityStore {
     /// lost reply, and always `true` below feature level 10. A refusal of one change does not stop the others.
     ///
     /// Returns when this node's snapshot shows the changes, or after a bounded wait for that.
+    #[compiled_once]
     pub async fn change(&self, changes: Vec<SecurityChange>) -> Vec<Result<bool, SecurityError>> {
         self.change_by(self.plane(), changes).await
     }
 
     /// The same with commands that take their own way to the control plane, such as those of a client's request.
+    #[compiled_once]
     pub async fn change_through(
         &self,
         control: Arc<dyn ControlPlane>,

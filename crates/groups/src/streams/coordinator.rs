@@ -1,5 +1,6 @@
 //! The methods of [`GroupCoordinator`] for Streams groups.
 
+use ottla_env::compiled_once;
 use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 use tokio::time::{Instant, timeout_at};
@@ -36,6 +37,7 @@ impl GroupCoordinator {
     }
 
     /// The state, the topology and the members of one Streams group, like [`GroupCoordinator::describe`].
+    #[compiled_once]
     pub async fn describe_streams(
         &self,
         group: &GroupId,

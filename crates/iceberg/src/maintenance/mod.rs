@@ -7,6 +7,8 @@ mod tiers;
 
 use std::time::Duration;
 
+use ottla_env::compiled_once;
+
 use self::expiry::ExpiryMemory;
 use self::merging::MergingMemory;
 use self::orphans::OrphanMemory;
@@ -55,6 +57,7 @@ impl IcebergTable {
     ///
     /// # Errors
     /// As for [`IcebergTable::append`]. A damaged data file is reported once, and then left alone.
+    #[compiled_once]
     pub async fn maintain(
         &mut self,
         terms: &MaintenanceTerms,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use ottla_env::{Clock, Random};
+use ottla_env::{Clock, Random, compiled_once};
 use ottla_model::PartitionTerm;
 use ottla_schemas::Column;
 
@@ -78,6 +78,7 @@ impl IcebergTable {
     ///
     /// # Errors
     /// `Invalid` for a format version other than 2.
+    #[compiled_once]
     pub async fn open(parts: TableParts) -> IcebergResult<Option<Self>> {
         parts.catalog.load().await?.map(|loaded| Self::new(parts, loaded)).transpose()
     }
@@ -86,6 +87,7 @@ impl IcebergTable {
     ///
     /// # Errors
     /// `Invalid` for columns that no table can have.
+    #[compiled_once]
     pub async fn create(
         parts: TableParts,
         columns: &[Column],
@@ -152,6 +154,7 @@ impl IcebergTable {
     ///
     /// # Errors
     /// Those of the store, after a few attempts.
+    #[compiled_once]
     pub async fn upload(&self, files: EncodedFiles) -> IcebergResult<Vec<DataFile>> {
         let uploads: Vec<_> = files.0.into_iter().map(|file| self.upload_file(file)).collect();
         stream::iter(uploads).buffered(REQUESTS_IN_FLIGHT).try_collect().await
@@ -168,6 +171,7 @@ impl IcebergTable {
     /// # Errors
     /// After `Conflict` and `Unavailable`, the commit may have happened. The properties of the
     /// reopened table tell. A repeated call on this object never adds the files twice.
+    #[compiled_once]
     pub async fn append(
         &mut self,
         schema: PendingSchema,

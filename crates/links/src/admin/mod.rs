@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{JobStatus, LINK_JOB_KIND, MirrorConfigs};
+use ottla_env::compiled_once;
 use ottla_model::{AclOperation, JobId, Offset, printable};
 use ottla_service::{Caller, MirrorService, Service};
 
@@ -126,6 +127,7 @@ impl Links {
     }
 
     /// Pauses a link, or resumes it. Its topics stay read-only.
+    #[compiled_once]
     pub async fn set_paused(
         &self,
         caller: &Caller,
@@ -137,6 +139,7 @@ impl Links {
     }
 
     /// Deletes a link. Returns its mirrors, which stay read-only until a failover, or a new link of that name.
+    #[compiled_once]
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Vec<String>, LinkError> {
         let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
         self.service.delete_job(caller, job_of(&mirrors, name).await?.0).await?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
+use ottla_env::compiled_once;
 use ottla_format::command::{MirrorChange, TopicReversal};
 use ottla_model::{Offset, TopicName, printable};
 use ottla_service::MirrorService;
@@ -163,6 +164,7 @@ impl MadePlan {
     }
 
     /// Carries out the reversals, and notes the records that they have saved. Returns whether there was one.
+    #[compiled_once]
     pub async fn reverse(&mut self, mirrors: &MirrorService, link: &Arc<str>) -> LinkResult<bool> {
         let seconds = mirrors.unrestricted().0.now().0 / 1_000;
         let mut saved = Vec::new();

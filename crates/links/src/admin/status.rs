@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{LinkHealth, MirrorConfigs};
+use ottla_env::compiled_once;
 use ottla_model::{AclOperation, TimestampMs};
 use ottla_service::{Caller, MirrorService};
 use ottla_wire::batch;
@@ -52,6 +53,7 @@ impl Links {
     }
 
     /// A link with its topics. It asks the source for the lag, and falls back on the worker's last report.
+    #[compiled_once]
     pub async fn status(&self, caller: &Caller, name: &str) -> Result<LinkStatus, LinkError> {
         let mirrors = self.service.mirrors(caller, AclOperation::Describe)?;
         let found = find(&mirrors, name).await?;

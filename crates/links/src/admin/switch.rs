@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{JobStatus, LinkHealth, MirrorConfigs};
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_format::command::{CopiedGroup, MirrorChange};
 use ottla_model::{AclOperation, Offset, TopicId, printable};
 use ottla_service::{Caller, MirrorService, Service};
@@ -39,6 +39,7 @@ struct SourceActivity {
 
 impl Links {
     /// One attempt to promote these topics of a link, or all. It takes some seconds, and switches all or nothing.
+    #[compiled_once]
     pub async fn promote(
         &self,
         caller: &Caller,
@@ -78,6 +79,7 @@ impl Links {
     }
 
     /// Makes these topics of a link writable, or all, without a request to the source. The link may be deleted.
+    #[compiled_once]
     pub async fn fail_over(
         &self,
         caller: &Caller,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::{AclOperation, Offset, PartitionId, PartitionIndex};
 use ottla_service::{Caller, MirrorService};
 use tokio::time::Instant;
@@ -37,6 +37,7 @@ struct ComparedPartition<'a> {
 
 impl Links {
     /// One step of the comparison of these topics of a link, or of all. `from` is the `next` of the step before.
+    #[compiled_once]
     pub async fn verify(
         &self,
         caller: &Caller,

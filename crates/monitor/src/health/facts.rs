@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all, try_join3};
 use ottla_control_api::CallError;
+use ottla_env::compiled_once;
 use ottla_model::{BrokerId, HostPort, JobId};
 
 use super::finding::Finding;
@@ -94,6 +95,7 @@ impl ClusterFacts {
 
 impl ClusterReporter {
     /// Collects the facts, with every node's answer to the question.
+    #[compiled_once]
     pub async fn facts(&self, question: NodeQuestion) -> ClusterFacts {
         let leader = in_time(self.leader_facts()).await.map_err(|error| error.to_string());
         let cluster = leader.as_ref().ok().map(|leader| &leader.cluster);

@@ -44,7 +44,7 @@ use ottla_control_api::{
     CallError, ControlPlane, CrowdedTable, SurveyedObjects, TransactionSummary, TypedCalls as _,
     queries,
 };
-use ottla_env::{Clock, delay, spawn_blocking};
+use ottla_env::{Clock, compiled_once, delay, spawn_blocking};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::ClusterMetrics;
 use serde::Serialize;
@@ -150,6 +150,7 @@ impl Observer {
     }
 
     /// Observes whenever `local`, the controller of this node, leads. Never returns.
+    #[compiled_once]
     pub async fn run(&self, local: Arc<dyn ControlPlane>, reporter: ClusterReporter) {
         let reporter = ClusterReporter { control: local, ..reporter };
         loop {

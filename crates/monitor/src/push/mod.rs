@@ -9,7 +9,7 @@ mod statsd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{Clock, delay};
+use ottla_env::{Clock, compiled_once, delay};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::ClusterMetrics;
 use tokio::time::timeout;
@@ -59,6 +59,7 @@ impl PushReceipt {
 
 impl PushReceiver {
     /// Pushes after each interval. Never returns.
+    #[compiled_once]
     pub async fn run(mut self, source: &PushSource, interval: Duration) {
         let started = source.clock.now();
         let mut previous = Ok(PushReceipt::default());

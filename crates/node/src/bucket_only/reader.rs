@@ -15,7 +15,7 @@ use ottla_control_api::{
 use ottla_control_plane::archive::{ArchiveError, ArchiveFollower, line_of};
 use ottla_control_plane::state::State;
 use ottla_control_plane::watch::Watches;
-use ottla_env::{Clock, Random, delay, spawn_blocking};
+use ottla_env::{Clock, Random, compiled_once, delay, spawn_blocking};
 use ottla_format::codec::DecodeError;
 use ottla_format::command::CommandBody;
 use ottla_model::cut::{ClusterCut, CutSummary};
@@ -189,6 +189,7 @@ impl BucketReader {
     ///
     /// # Errors
     /// When the archive cannot be read.
+    #[compiled_once]
     pub async fn topics(&self) -> Result<Vec<Arc<TopicInfo>>, BucketReaderError> {
         Ok(self.catch_up(Instant::now()).await?.view.topics())
     }
@@ -197,6 +198,7 @@ impl BucketReader {
     ///
     /// # Errors
     /// When the archive cannot be read.
+    #[compiled_once]
     pub async fn cuts(&self) -> Result<Vec<CutSummary>, BucketReaderError> {
         let state = self.catch_up(Instant::now()).await?.state();
         let mut summaries = state.cut_summaries().map_err(BucketReaderError::Cut)?;
@@ -208,6 +210,7 @@ impl BucketReader {
     ///
     /// # Errors
     /// When the archive cannot be read.
+    #[compiled_once]
     pub async fn cut(&self, name: &str) -> Result<Option<ClusterCut>, BucketReaderError> {
         self.catch_up(Instant::now())
             .await?
@@ -246,6 +249,7 @@ impl BucketReader {
     ///
     /// # Errors
     /// When the archive cannot be read.
+    #[compiled_once]
     pub async fn fetch(
         &self,
         partitions: &[FetchPartition],

@@ -11,7 +11,7 @@ use ottla_config::Role;
 use ottla_control_plane::archive::bucket_log::BucketLog;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
 use ottla_env::disk::LocalDisk;
-use ottla_env::{Random, StoppableTask, net};
+use ottla_env::{Random, StoppableTask, compiled_once, net};
 use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_registry::Registry;
@@ -75,6 +75,7 @@ impl Node {
     ///
     /// # Errors
     /// As [`Self::start`].
+    #[compiled_once]
     pub async fn start_in_turn(
         options: &NodeOptions,
         environment: NodeEnvironment,
@@ -226,6 +227,7 @@ impl Node {
     }
 
     /// Waits until a part ends by itself.
+    #[compiled_once]
     pub async fn ended(&self) -> NodeEnd {
         tokio::select! {
             biased;
@@ -253,6 +255,7 @@ impl Node {
     ///
     /// # Errors
     /// When the archive may lack acknowledged changes. All parts have stopped.
+    #[compiled_once]
     pub async fn stop(self) -> Result<(), IncompleteArchive> {
         let deadline = Instant::now() + DRAIN_MAX.saturating_sub(DRAIN_RESERVE);
         Box::pin(self.stop_parts(Some(deadline))).await?;

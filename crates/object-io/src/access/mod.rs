@@ -22,6 +22,7 @@ mod tests;
 mod transport;
 mod variables;
 
+use ottla_env::compiled_once;
 use tokio::time::timeout;
 
 #[cfg(feature = "cloud")]
@@ -80,6 +81,7 @@ impl CloudAccess {
     /// Logs the access at a start. A moved address is reported unless a cluster has claimed `store`.
     ///
     /// The earlier address gets no request: it may be somebody else's bucket.
+    #[compiled_once]
     pub async fn announce(&self, store: &dyn Store) {
         let Self { address, region, identity, .. } = self;
         tracing::info!(%address, region, identity, "object store access");

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use ottla_client::ports::PortKind;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane, TypedCalls as _, queries};
-use ottla_env::{Random, VitalTasks};
+use ottla_env::{Random, VitalTasks, compiled_once};
 use ottla_model::{ClusterId, HostPort};
 use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, Peers};
 use ottla_telemetry::Metrics;
@@ -33,6 +33,7 @@ impl RunningControllers {
     ///
     /// # Errors
     /// When none answers, or those that answer belong to different clusters.
+    #[compiled_once]
     pub async fn connect(
         given: &[HostPort],
         transport: NodeTransport,

@@ -8,8 +8,8 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ottla_env::delay;
 use ottla_env::disk::{Directory, Disk as _, VolatileDisk};
+use ottla_env::{compiled_once, delay};
 use ottla_format::codec::DecodeError;
 use ottla_format::node_identity::NodeIdentity;
 use tokio::time::Instant;
@@ -36,6 +36,7 @@ pub struct NodeDirectory {
 
 impl NodeDirectory {
     /// Looks at a directory. `None`: it has no controller's files.
+    #[compiled_once]
     pub async fn open(path: &Path) -> Result<Option<Self>, AccessError> {
         let identity_file = path.join(IDENTITY);
         let failed = |error| AccessError::Directory(identity_file.clone(), error);

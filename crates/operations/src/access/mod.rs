@@ -33,7 +33,7 @@ use ottla_control_api::{
     CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, TopicStorage, TypedCalls as _,
     queries,
 };
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_model::{ClusterId, NamespaceName, ObjectId, ObjectName};
 use ottla_node::{StoreProofError, object_store, prove_store};
 use ottla_object_io::{
@@ -225,6 +225,7 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When the store is unreachable or not the cluster's, or the files of a stopped node cannot be used.
+    #[compiled_once]
     pub async fn with_store(found: FoundCluster, intent: Intent) -> Result<Self, AccessError> {
         if !found.names_store() {
             return Err(AccessError::NoStore);

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use ottla_client::ports::node_at;
 use ottla_config::{Config, ConfigErrors, EffectiveSetting, LoadedConfig, Origin, Role, Sources};
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::HostPort;
 use ottla_node::{OptionsError, node_transport};
 use ottla_rpc::{NodeTransport, NodeTunnel};
@@ -95,6 +95,7 @@ impl TargetSettings {
     ///
     /// # Errors
     /// When a certificate cannot be read, none answers, or they belong to different clusters.
+    #[compiled_once]
     pub async fn connect(&self, addresses: &[HostPort]) -> Result<RunningControllers, AccessError> {
         Box::pin(RunningControllers::connect(addresses, self.transport(None)?)).await
     }
@@ -149,6 +150,7 @@ impl TargetSettings {
     ///
     /// # Errors
     /// When there is none, or parts of the settings name different ones.
+    #[compiled_once]
     pub async fn find(&self) -> Result<FoundCluster, AccessError> {
         let node = &self.config().node;
         let is_listed = node.controllers.0.iter().any(|one| one.node_id == node.id);
@@ -197,6 +199,7 @@ impl TargetSettings {
     ///
     /// # Errors
     /// As for [`Self::find`].
+    #[compiled_once]
     pub async fn find_by_directory(&self) -> Result<Option<FoundCluster>, AccessError> {
         // Boxed, because it holds several copies of the settings.
         Box::pin(self.follow_directory()).await

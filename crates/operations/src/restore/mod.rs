@@ -52,7 +52,7 @@ use ottla_control_plane::controller::restored_files::{EmptyDirectory, RestoredFi
 use ottla_control_plane::limits::ARCHIVE_INDEXES_SKIPPED;
 use ottla_control_plane::state::State;
 use ottla_env::disk::Disk;
-use ottla_env::{Random, spawn_blocking};
+use ottla_env::{Random, compiled_once, spawn_blocking};
 use ottla_format::command::CommandBody;
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, ObjectName, TransactionalId};
 use ottla_object_io::{
@@ -210,6 +210,7 @@ impl RestorePlan {
     ///
     /// # Errors
     /// As for [`Self::examine`].
+    #[compiled_once]
     pub async fn of_copy(store: &Arc<dyn Store>) -> Result<Self, RestoreError> {
         Self::read(store, bucket_owner(&**store).await?).await
     }

@@ -1,6 +1,7 @@
 //! The plan of an upgrade to this program's release: its verdict, its steps, and its consequences.
 
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_env::compiled_once;
 use ottla_format::feature_level::NEWEST;
 use serde::Serialize;
 
@@ -71,6 +72,7 @@ impl UpgradePlan {
     ///
     /// # Errors
     /// When no leader answers, or the files or the store of a stopped node cannot be read.
+    #[compiled_once]
     pub async fn read(
         found: FoundCluster,
         level: Option<u16>,

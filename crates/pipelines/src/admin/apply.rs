@@ -2,6 +2,7 @@
 //! that was interrupted.
 
 use ottla_control_api::JobStatus;
+use ottla_env::compiled_once;
 use ottla_format::command::WorkOwner;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::owned::{OwnedChange, OwnedHold, OwnedOutcome, OwnedVersion};
@@ -26,6 +27,7 @@ impl Pipelines {
     /// owner, unless the definition is the same and the present owner can run it.
     ///
     /// With `validate_only` nothing changes, and the source and the topics of outputs need not exist yet.
+    #[compiled_once]
     pub async fn apply(
         &self,
         caller: &Caller,

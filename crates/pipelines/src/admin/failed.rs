@@ -1,5 +1,6 @@
 //! The retry and the discard of failed instances. Each is one transaction of the administrator, also during a pause.
 
+use ottla_env::compiled_once;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::Caller;
 
@@ -31,6 +32,7 @@ struct FailedPlan {
 impl Pipelines {
     /// Runs failed instances again, in the version that they began with. Published outputs stay, and a stage that runs
     /// again publishes new ones. Needs READ and WRITE on the state topic.
+    #[compiled_once]
     pub async fn retry(
         &self,
         caller: &Caller,
@@ -41,6 +43,7 @@ impl Pipelines {
     }
 
     /// Forgets failed instances. It needs the same rights.
+    #[compiled_once]
     pub async fn discard(
         &self,
         caller: &Caller,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use ottla_env::compiled_once;
 use ottla_model::printable;
 use ottla_service::{Caller, ClientTopic};
 
@@ -128,6 +129,7 @@ pub(super) fn invalid_cursor() -> PipelineError {
 
 impl Pipelines {
     /// A page of instances. Needs READ on the state topic and on the history topic.
+    #[compiled_once]
     pub async fn instances(
         &self,
         caller: &Caller,
@@ -184,6 +186,7 @@ impl Pipelines {
     }
 
     /// One instance with its history. It needs the same rights.
+    #[compiled_once]
     pub async fn instance(
         &self,
         caller: &Caller,

@@ -17,7 +17,7 @@ mod instances;
 mod status;
 mod topics;
 
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_service::owned::OwnedVersion;
 use ottla_service::{Caller, OwnedJobChange, Service, ServiceErrorKind};
 
@@ -41,6 +41,7 @@ impl Pipelines {
     }
 
     /// Pauses a pipeline, or resumes it. Once a pause has returned, its engine commits nothing more.
+    #[compiled_once]
     pub async fn set_paused(
         &self,
         caller: &Caller,
@@ -59,6 +60,7 @@ impl Pipelines {
     /// Deletes a pipeline with its instances, and its topics apart from those of outputs. It can be repeated.
     ///
     /// Its parts are deleted by their ids, so a call that has stalled leaves a later pipeline of the name alone.
+    #[compiled_once]
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<(), PipelineError> {
         let access = self.access(caller, name)?;
         let documents = access.documents().await?;

@@ -2,6 +2,7 @@
 //!
 //! An import overwrites nothing, and can be repeated. It is not compared with other versions, and inherits no annotations.
 
+use ottla_env::compiled_once;
 use ottla_model::AclOperation;
 use uuid::Uuid;
 
@@ -31,6 +32,7 @@ impl RegistryCall<'_> {
     }
 
     /// Imports a version that has an id, whatever the mode and the alias of its subject. Needs ALTER on the cluster.
+    #[compiled_once]
     pub async fn import(
         &self,
         subject: &SubjectName,

@@ -2,6 +2,8 @@
 //!
 //! A change needs ALTER_CONFIGS on the subject, or on the cluster for a context.
 
+use ottla_env::compiled_once;
+
 use super::RegistryCall;
 use crate::content::json_of;
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
@@ -48,6 +50,7 @@ impl RegistryCall<'_> {
     }
 
     /// The same, but it keeps no field.
+    #[compiled_once]
     pub async fn replace_config(
         &self,
         subject: &SubjectName,

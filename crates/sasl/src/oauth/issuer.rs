@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ottla_env::compiled_once;
 use ottla_model::TimestampMs;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
@@ -47,6 +48,7 @@ impl TokenIssuer {
     }
 
     /// Checks the claims first: a token of another issuer causes no request. `rules` replace those of the settings.
+    #[compiled_once]
     pub async fn verify(
         &self,
         (token, rules): (&str, Option<&OauthOptions>),
@@ -82,6 +84,7 @@ impl TokenIssuer {
     }
 
     /// Never returns.
+    #[compiled_once]
     pub async fn keep_keys_fresh(&self) {
         let mut backoff = limits::JWKS_PAUSE_MIN;
         loop {

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use ottla_env::compiled_once;
 use ottla_model::{Principal, ScramMechanism};
 
 use super::keys::decoy_salt;
@@ -58,6 +59,7 @@ impl ScramChallenge {
     }
 
     /// Checks the final message. Returns the server's final message with the login.
+    #[compiled_once]
     pub async fn finish(
         self,
         authenticator: &Authenticator,

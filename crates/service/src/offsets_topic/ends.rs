@@ -13,7 +13,7 @@ use std::time::Duration;
 use ottla_control_api::{
     CallError, OFFSETS_TOPIC_PARTITIONS, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead,
 };
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::{Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -81,6 +81,7 @@ impl OffsetsTopicEnds {
 
     /// The offset of the oldest record of a partition, or its end. Records only leave or are appended, so it never
     /// goes back.
+    #[compiled_once]
     pub async fn start(&self, partition: PartitionIndex) -> Result<Offset, CallError> {
         // Each query serves at least the first of its partitions.
         for _ in 0..OFFSETS_TOPIC_PARTITIONS {
@@ -101,6 +102,7 @@ impl OffsetsTopicEnds {
     }
 
     /// The topic now.
+    #[compiled_once]
     pub async fn current(&self) -> Result<Arc<OffsetsTopicEdges>, CallError> {
         let earlier = self.state.lock().begun;
         // Not an error: nobody closes it.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use ottla_control_api::{
     CallError, OFFSETS_TOPIC_READS_MAX, OffsetsTopicQueries, OffsetsTopicRead,
 };
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_model::{Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -100,6 +100,7 @@ impl OffsetsTopicPolls {
 
     /// Waits until there are records for one of the reads, or until the deadline. Records that exist are waited for
     /// up to [`OFFSETS_TOPIC_WAIT_MAX`], whatever the deadline: one of the next polls has some of them.
+    #[compiled_once]
     pub async fn read(
         &self,
         reads: &[OffsetsTopicRead],

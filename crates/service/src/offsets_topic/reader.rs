@@ -7,6 +7,7 @@ use ottla_control_api::{
     OffsetsTopicQueries, OffsetsTopicRead, PartitionBounds, TimestampQuery, first_offset_at,
     time_of_offset,
 };
+use ottla_env::compiled_once;
 use ottla_model::{Offset, PartitionIndex, TimestampMs};
 use ottla_storage::read::{
     FetchParams, FetchPartition, FetchedPartition, FetchedRecords, ReadError,
@@ -43,6 +44,7 @@ impl OffsetsTopicReader {
     }
 
     /// The offset and the timestamp of the record in question. A search by time waits for a poll.
+    #[compiled_once]
     pub async fn offset_at(
         &self,
         partition: PartitionIndex,
@@ -80,6 +82,7 @@ impl OffsetsTopicReader {
 
     /// The results of those partitions of a fetch that belong to this topic. Waits for records until the
     /// deadline.
+    #[compiled_once]
     pub async fn fetch(&self, fetch: &FetchParams, deadline: Instant) -> Vec<FetchedPartition> {
         let is_of_topic = |one: &FetchPartition| one.partition.topic == OFFSETS_TOPIC_ID;
         let requested: Vec<_> = fetch.partitions.iter().filter(is_of_topic).collect();

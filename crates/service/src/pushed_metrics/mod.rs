@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::ControlPlane;
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_model::{ClientKey, ClusterId};
 use ottla_storage::fair_semaphore::FairSemaphore;
 use ottla_telemetry::Metrics;
@@ -89,6 +89,7 @@ impl PushedMetrics {
     }
 
     /// The metrics that a client should push.
+    #[compiled_once]
     pub async fn subscribe(&self, client: &ClientTraits) -> Result<Subscribed, Kind> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
         self.pacing.lock().client(client.instance, &subscribed, Instant::now()).subscribe()?;
@@ -96,6 +97,7 @@ impl PushedMetrics {
     }
 
     /// Shows what a client pushes.
+    #[compiled_once]
     pub async fn push(&self, client: &ClientTraits, push: MetricsPush) -> Result<(), Kind> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
         self.pacing.lock().client(client.instance, &subscribed, Instant::now()).push(&push)?;

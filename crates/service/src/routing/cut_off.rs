@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_control_api::{BrokerInfo, SessionStatus};
+use ottla_env::compiled_once;
 use ottla_model::HostPort;
 use ottla_storage::view::View;
 use ottla_storage::zone::ZoneMember;
@@ -42,6 +43,7 @@ impl CutOffBrokers {
     }
 
     /// Waits until this broker is cut off.
+    #[compiled_once]
     pub async fn until_cut_off(&self) {
         let mut brokers = self.0.subscribe();
         // Not an error: this holds the sender.
@@ -49,6 +51,7 @@ impl CutOffBrokers {
     }
 
     /// Waits until this broker is not cut off.
+    #[compiled_once]
     pub async fn until_connected(&self) {
         let _ = self.0.subscribe().wait_for(Option::is_none).await;
     }
@@ -115,6 +118,7 @@ impl CutOffWatch {
     }
 
     /// Asks others whenever the session is overdue. Never returns.
+    #[compiled_once]
     pub async fn run(&self, session: &SessionStatus) {
         loop {
             session.until_overdue_is(true).await;

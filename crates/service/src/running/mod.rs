@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{AuthorSource, BrokerInfo, ControlPlane, Registration, retry};
-use ottla_env::{Clock, Random, StoppableTask, VitalTasks};
+use ottla_env::{Clock, Random, StoppableTask, VitalTasks, compiled_once};
 use ottla_format::command::RegisterBroker;
 use ottla_groups::{AliasedTopics, GroupCoordinator, GroupMemory, GroupSurroundings};
 use ottla_model::{BrokerAuthor, ClusterId, ProcessNonce};
@@ -166,6 +166,7 @@ impl RegisteredService {
     }
 
     /// Catches up with the cluster, and starts the tasks.
+    #[compiled_once]
     pub async fn start(
         self,
         earlier_releases: &'static dyn EarlierReleases,

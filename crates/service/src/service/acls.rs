@@ -13,6 +13,7 @@ use ottla_control_api::names::NameScope;
 use ottla_control_api::security::{
     DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
 };
+use ottla_env::compiled_once;
 use ottla_model::{AclBinding, AclOperation, AclResource, FeatureLevel, PatternType, ResourceType};
 
 use super::change_turns::ChangeTurns;
@@ -34,6 +35,7 @@ pub type DeletedAcls = Vec<(AclBinding, Result<(), ServiceError>)>;
 impl Service {
     /// The ACLs that a filter selects; none without a filter. The ACLs of one resource are adjacent. Without a leader,
     /// they are those that this broker enforces.
+    #[compiled_once]
     pub async fn describe_acls(
         &self,
         caller: &Caller,
@@ -53,6 +55,7 @@ impl Service {
 
     /// Creates ACLs, and returns when this broker enforces them. An existing ACL is no error. An element that the front
     /// end could not translate keeps its error.
+    #[compiled_once]
     pub async fn create_acls(
         &self,
         caller: &Caller,
@@ -84,6 +87,7 @@ impl Service {
 
     /// Deletes the ACLs that filters select, and returns when this broker has dropped them. If the filters select too
     /// many, none is deleted.
+    #[compiled_once]
     pub async fn delete_acls(
         &self,
         caller: &Caller,

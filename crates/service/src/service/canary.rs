@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_env::compiled_once;
 use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::fetched::batch_of_value;
 use tokio::time::{Instant, timeout};
@@ -26,6 +27,7 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 
 impl Service {
     /// Makes a round trip after each interval, and reports it in the metrics. Never returns.
+    #[compiled_once]
     pub async fn run_canary(&self, interval: Duration) {
         let own = self.without_acls();
         let metrics = self.context.metrics.monitor();

@@ -1,6 +1,7 @@
 //! Operations on the cluster itself: its quorum, its brokers and its features.
 
 use ottla_control_api::{BrokerInfo, BrokerSessions as _, CallError, QuorumStatus, retry};
+use ottla_env::compiled_once;
 use ottla_model::{AclResource, BrokerId, FeatureLevel, ResourceType};
 use tokio::time::Instant;
 
@@ -21,6 +22,7 @@ impl Service {
     }
 
     /// Ends the registration of a broker, or forgets an absent one.
+    #[compiled_once]
     pub async fn unregister_broker(
         &self,
         caller: &Caller,

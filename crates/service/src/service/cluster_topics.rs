@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use ottla_control_api::{ClusterTopic, OpError, TopicCommands as _, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{CreateTopic, CreateTopicRefusal};
 use ottla_model::{NamespaceName, TopicId};
 use tokio::time::Instant;
@@ -48,6 +49,7 @@ impl Service {
     ///
     /// # Errors
     /// The first failure. Later batches are not sent.
+    #[compiled_once]
     pub async fn write_metrics(
         &self,
         namespace: &NamespaceName,

@@ -10,6 +10,7 @@ use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::ChangeTopicConfigs;
 use ottla_groups::configs::{STREAMS_RACK_AWARE_TAGS, StoredConfigs};
 use ottla_model::{ResourceType, TopicName};
@@ -158,6 +159,7 @@ impl ConfigReader<'_> {
 
 impl Service {
     /// Reads the configs of these resources from the control plane, as far as this broker does not have them.
+    #[compiled_once]
     pub async fn read_configs<'a>(
         &'a self,
         caller: &'a Caller,
@@ -188,6 +190,7 @@ impl Service {
 
     /// The resources of these kinds, with their names: groups and subscriptions that have configs, brokers, topics. As
     /// in Kafka, the right to describe the cluster's configs shows all of them.
+    #[compiled_once]
     pub async fn list_config_resources(
         &self,
         caller: &Caller,
@@ -222,6 +225,7 @@ impl Service {
     }
 
     /// Changes the configs of resources.
+    #[compiled_once]
     pub async fn alter_configs(
         &self,
         caller: &Caller,

@@ -13,7 +13,7 @@ use ottla_control_api::{
     CallError, CallErrorKind, ControlPlane, DocumentRead, TypedCalls as _, commands,
     confirm_entry_archived, queries, retry,
 };
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{
     DocumentChange, DocumentCondition, DocumentRange, DocumentRefusal, DocumentWrite,
 };
@@ -74,6 +74,7 @@ impl<'a> DocumentTransaction<'a> {
     }
 
     /// The documents of each range, as of this call or later. Pending writes are not among them.
+    #[compiled_once]
     pub async fn read(
         &mut self,
         ranges: Vec<DocumentRange>,

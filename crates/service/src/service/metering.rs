@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_control_api::namespace_limits::RecordFlow;
 use ottla_control_api::security::QuotaKind;
+use ottla_env::compiled_once;
 use ottla_model::TopicId;
 use ottla_storage::client_work::WorkAccount;
 use tokio::time::timeout;
@@ -42,6 +43,7 @@ pub(super) struct FetchMeter {
 
 impl FetchMeter {
     /// Waits for the caller's turn. The error is the pause that remains after `wait_max`.
+    #[compiled_once]
     pub async fn admit(
         mut self: Box<Self>,
         wait_max: Duration,

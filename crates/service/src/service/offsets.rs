@@ -9,6 +9,7 @@ use futures_util::{StreamExt as _, stream};
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{PartitionTrim, TrimRefusal};
 use ottla_model::{FeatureLevel, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
 use ottla_storage::read::IsolationLevel;
@@ -48,6 +49,7 @@ impl Service {
     /// Looks up offsets; `None` when no record fits. All look-ups together have `timeout`, at most
     /// [`limits::REQUEST_WAIT_MAX`]. A partition that is named twice is refused, and so is a target `None`, which
     /// stands for one that the caller's protocol lacks.
+    #[compiled_once]
     pub async fn list_offsets(
         &self,
         caller: &Caller,
@@ -83,6 +85,7 @@ impl Service {
     /// Looks up the ends of leader epochs: an epoch and its end offset, or −1 and −1 for the epoch −1.
     ///
     /// No log is truncated, so every epoch ends at the high watermark. A consumer may be ahead of this broker's view.
+    #[compiled_once]
     pub async fn epoch_ends(
         &self,
         caller: &Caller,
@@ -111,6 +114,7 @@ impl Service {
 
     /// Moves the log start of partitions forward, all with one command. `None` deletes all records that there are.
     /// Returns the new log starts. A zero `timeout` stands for the default.
+    #[compiled_once]
     pub async fn delete_records(
         &self,
         caller: &Caller,

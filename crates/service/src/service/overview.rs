@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{PartitionBounds, ShareProgress, SurveyedOffset, TransactionSummary};
+use ottla_env::compiled_once;
 use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
 use ottla_groups::{CONSUMER, EmbeddedAssignment, GroupError};
 use ottla_model::{ClientName, Principal, ResourceType, TimestampMs};
@@ -90,6 +91,7 @@ impl Service {
     }
 
     /// A topic, with the offsets and the stored bytes of each partition.
+    #[compiled_once]
     pub async fn topic_overview(
         &self,
         caller: &Caller,
@@ -111,6 +113,7 @@ impl Service {
     }
 
     /// The members and the offsets of a group.
+    #[compiled_once]
     pub async fn group_overview(
         &self,
         caller: &Caller,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ottla_control_api::security::{
     QuotaEntity, QuotaKind, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
 };
+use ottla_env::compiled_once;
 use ottla_format::limits::PARTITIONS_MAX;
 
 use super::{AclOperation, Caller, Service};
@@ -91,6 +92,7 @@ impl Service {
 
 impl QuotaEditor<'_> {
     /// Stores the alterations that passed their check. Returns one result for each, when this broker enforces them.
+    #[compiled_once]
     pub async fn alter(
         self,
         checked: Vec<Result<QuotaAlteration, ServiceError>>,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use ottla_control_api::topic_configs::{TABLE_MODE, TableMode};
 use ottla_control_api::{TableRecord, table_lag};
+use ottla_env::compiled_once;
 use ottla_format::command::{DocumentRange, DocumentRefusal};
 use ottla_format::hold::RecordHold;
 use ottla_model::{AclOperation, AppliedIndex, ResourceType, TopicId, TopicName};
@@ -32,6 +33,7 @@ pub struct DescribedTable {
 
 impl Service {
     /// The tables that the caller may describe, by name.
+    #[compiled_once]
     pub async fn list_tables(&self, caller: &Caller) -> Result<Vec<DescribedTable>, ServiceError> {
         let access = self.access(caller);
         let documents = self.documents(caller).read(vec![TableRecord::all()]).await?;
@@ -52,6 +54,7 @@ impl Service {
     }
 
     /// One table, for a caller with this right on its topic.
+    #[compiled_once]
     pub async fn describe_table(
         &self,
         caller: &Caller,

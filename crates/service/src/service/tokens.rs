@@ -12,6 +12,7 @@ use std::time::Duration;
 use ottla_control_api::security::{
     DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecurityRefusal,
 };
+use ottla_env::compiled_once;
 use ottla_model::{AclOperation, NamespaceName, Principal, ResourceType, TimestampMs};
 use ottla_sasl::{LoginStanding, TokenKey, TokenLifetimes};
 
@@ -46,6 +47,7 @@ impl Service {
 
     /// Creates a token. Another owner than the caller needs CREATE_TOKENS on that user, and is never the
     /// bootstrap user.
+    #[compiled_once]
     pub async fn create_token(
         &self,
         caller: &Caller,
@@ -98,6 +100,7 @@ impl Service {
     }
 
     /// Moves the expiry to `period` from now, at most to the renewal interval. Returns the expiry.
+    #[compiled_once]
     pub async fn renew_token(
         &self,
         caller: &Caller,
@@ -111,6 +114,7 @@ impl Service {
     }
 
     /// Moves the expiry to `period` from now, and returns it. Without a period, deletes the token.
+    #[compiled_once]
     pub async fn expire_token(
         &self,
         caller: &Caller,
@@ -141,6 +145,7 @@ impl Service {
     }
 
     /// The tokens that the caller may see; with `users`, those that one of them owns, has requested or may renew.
+    #[compiled_once]
     pub async fn describe_tokens(
         &self,
         caller: &Caller,

@@ -9,6 +9,7 @@ use ottla_control_api::security::{
     DelegationToken, ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecurityRefusal,
     SecuritySnapshot,
 };
+use ottla_env::compiled_once;
 use ottla_model::{AclOperation, NamespaceName, Principal, ResourceType, ScramMechanism};
 
 use super::namespaces::RESERVED_NAME;
@@ -39,6 +40,7 @@ impl Service {
     /// Stores and deletes credentials. A change that the caller has found invalid keeps its error.
     ///
     /// The delegation tokens of a user end before its credential is replaced or deleted, so a repeated request misses none.
+    #[compiled_once]
     pub async fn alter_users(
         &self,
         caller: &Caller,

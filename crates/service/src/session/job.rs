@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use ottla_control_api::BrokerSessions;
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::RegisterBroker;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, ProcessNonce};
 use tokio::sync::watch;
@@ -22,6 +22,7 @@ impl JobSession {
     ///
     /// # Errors
     /// When the control plane refuses it for good.
+    #[compiled_once]
     pub async fn start(
         sessions: Arc<dyn BrokerSessions>,
         node: BrokerId,

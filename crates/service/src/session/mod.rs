@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{AuthorSource, BrokerSessions, Registration, retry};
-use ottla_env::{Random, StoppableTask};
+use ottla_env::{Random, StoppableTask, compiled_once};
 use ottla_format::command::RegisterBroker;
 use ottla_model::BrokerAuthor;
 use tokio::sync::{oneshot, watch};
@@ -76,6 +76,7 @@ pub(crate) struct HeldSession {
 
 impl HeldSession {
     /// Waits until the session has ended by itself.
+    #[compiled_once]
     pub async fn ended(&self) -> BrokerEnd {
         let mut end = self.end.clone();
         let told = async {
@@ -93,6 +94,7 @@ impl HeldSession {
     }
 
     /// Stops the task, and the writer with it. Then ends the registration at once.
+    #[compiled_once]
     pub async fn leave(self) {
         self.task.stop().await;
         let author = self.author.author();

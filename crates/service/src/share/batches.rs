@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_env::compiled_once;
 use ottla_format::command::{AcquiredRange, RecordOffer};
 use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId};
 use ottla_storage::budget::Reservation;
@@ -112,6 +113,7 @@ impl KeptBatches {
 
 impl ShareDelivery {
     /// The batches for an offer. An error after the first read only shortens it.
+    #[compiled_once]
     pub async fn batches(
         &self,
         partition: &LocalPartition,

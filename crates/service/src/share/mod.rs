@@ -25,6 +25,7 @@ use std::sync::{Arc, Weak};
 
 use ottla_control_api::AuthorSource;
 use ottla_control_api::view::MovedCursor;
+use ottla_env::compiled_once;
 use ottla_format::command::{ShareOperation, ShareResult};
 use ottla_model::{GroupId, PartitionId};
 use parking_lot::Mutex;
@@ -71,11 +72,13 @@ impl ShareDelivery {
     }
 
     /// Proposes operations, follows cursors and frees unused batches. Never returns.
+    #[compiled_once]
     pub async fn run(&self, author: AuthorSource) {
         tokio::join!(self.queue.run(&self.context, author), self.follow_cursors());
     }
 
     /// Applies an operation. After an error it may or may not have had its effect.
+    #[compiled_once]
     pub async fn operate(
         &self,
         group: &GroupId,

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Weak};
 
 use ottla_control_api::{AuthorSource, OpError, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{ChangeDeliveries, Fenced, ShareOperation, ShareResult};
 use ottla_model::{AppliedIndex, GroupId};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -40,6 +41,7 @@ impl OperationQueue {
     }
 
     /// Waits for the result of an operation.
+    #[compiled_once]
     pub async fn apply(&self, group: GroupId, operation: ShareOperation) -> OperationReply {
         let (operation, (reply, replied)) = (Arc::new(operation), oneshot::channel());
         let queued =

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Weak};
 
+use ottla_env::compiled_once;
 use ottla_format::command::ShareOperation;
 use ottla_model::{ClientKey, GroupId, NamespaceName, PartitionId, TopicId};
 use ottla_storage::budget::Reservation;
@@ -243,6 +244,7 @@ impl ShareSession {
         *self.is_closed.borrow()
     }
 
+    #[compiled_once]
     pub async fn until_closed(&self) {
         let _ = self.is_closed.subscribe().wait_for(|is_closed| *is_closed).await;
     }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_env::compiled_once;
 use ottla_env::net::Socket;
 use ottla_model::ClientKey;
 use ottla_telemetry::Metrics;
@@ -98,6 +99,7 @@ impl Acceptor {
     }
 
     /// Runs the handshake of a new connection, and counts its outcome.
+    #[compiled_once]
     pub async fn accept(&self, socket: Socket, from: IpAddr) -> Result<Secured, HandshakeError> {
         let outcome = match self.sniff(socket, from).await {
             Ok(Accepted::Tls(secured)) => Ok(secured),

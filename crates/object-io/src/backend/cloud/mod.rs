@@ -26,7 +26,7 @@ use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{HeaderMap, ObjectStore, PutMode};
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_telemetry::Metrics;
 
 pub(super) use self::checksum::UploadChecksum;
@@ -119,6 +119,7 @@ impl CloudStore {
     ///
     /// # Errors
     /// When no probe has succeeded after `patience`. Uploads are read back until one does.
+    #[compiled_once]
     pub async fn verification(&self, patience: Duration) -> Result<UploadVerification, StoreError> {
         self.verifier.settled(patience).await
     }
@@ -139,6 +140,7 @@ impl CloudStore {
     }
 
     /// Reads the bucket's settings, and waits up to `patience` for each. `None`: the service shows none.
+    #[compiled_once]
     pub async fn rules(&self, patience: Duration) -> Option<BucketRules> {
         Some(self.rules.as_ref()?.read(patience).await)
     }

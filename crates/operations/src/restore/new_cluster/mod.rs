@@ -23,7 +23,7 @@ use ottla_archive::{
     ArchiveError, ArchivedState, LineWriter, line_of, read_archive, read_archive_at,
 };
 use ottla_control_plane::state::State;
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_model::{ClusterId, TimestampMs};
 use ottla_node::UnfinishedCopy;
 use ottla_object_io::{
@@ -74,6 +74,7 @@ impl OldCluster {
     ///
     /// # Errors
     /// When the archive does not reach back so far, or objects are gone.
+    #[compiled_once]
     pub async fn examine(&self) -> Result<OldState, RestoreError> {
         let cluster = self.cluster().await?;
         let archived = self.read_state(cluster).await?;

@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use ottla_control_api::security::QuotaKind;
+use ottla_env::compiled_once;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -222,6 +223,7 @@ impl QuotaLimit {
 
     /// Waits behind earlier requests until the account has no debt. The caller charges its request before it drops the
     /// turn. Cancel safe.
+    #[compiled_once]
     pub async fn turn(&self) -> QuotaTurn<'_> {
         let account = &*self.account;
         account.waiting.fetch_add(1, Ordering::Relaxed);

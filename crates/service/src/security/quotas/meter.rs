@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_control_api::security::{QuotaKind, SecurityWatch};
+use ottla_env::compiled_once;
 use ottla_model::{Principal, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -89,6 +90,7 @@ impl QuotaMeter {
     }
 
     /// Waits until the caller's quotas allow a request. Returns `None` when none applies to it. Cancel safe.
+    #[compiled_once]
     pub async fn admit(&mut self, caller: &Caller, demand: QuotaDemand) -> Option<QuotaTicket> {
         while self.has_quotas() {
             let mut ticket = self.ticket(caller, demand)?;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, select_all};
 use ottla_control_api::namespace_limits::RecordFlow;
+use ottla_env::compiled_once;
 use ottla_model::TopicId;
 use tokio::time::Instant;
 
@@ -86,6 +87,7 @@ impl RateTicket {
     }
 
     /// Waits until the request may begin, and charges a produce. Returns the name of the rate that has delayed it.
+    #[compiled_once]
     pub async fn wait(
         &mut self,
         demand: QuotaDemand,

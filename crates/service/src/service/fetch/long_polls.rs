@@ -5,6 +5,7 @@
 //! answers with the records that there are. Its maximum wait is a maximum, and Kafka would not have
 //! started the request behind.
 
+use ottla_env::compiled_once;
 use tokio::sync::watch;
 
 /// Notifies the fetches of one connection that wait for records. Cheap to clone; clones share it.
@@ -46,6 +47,7 @@ impl LongPolls {
 
 impl LongPoll {
     /// Waits until this Fetch is interrupted. Cancel safe, and can be repeated.
+    #[compiled_once]
     pub async fn interrupted(&self) {
         let is_interrupted = |now: &Interruptions| now.closed || now.count > self.count_before;
         // Fails only when the sender is gone, and `self` holds it.

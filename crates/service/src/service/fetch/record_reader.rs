@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_env::compiled_once;
 use ottla_model::ClientKey;
 use ottla_storage::budget::Reservation;
 use ottla_storage::read::{FetchParams, FetchedPartition, FetchedRecords};
@@ -92,6 +93,7 @@ impl RecordReader<'_> {
 
     /// Reserves the memory of a response without records. A fetch that may not wait holds the
     /// memory of its request, and does not wait for this memory either.
+    #[compiled_once]
     pub async fn reserve_overhead(&self) -> Result<Option<Reservation>, NoResponseMemory> {
         let (budget, bytes) = (&self.context.budgets.responses, self.overhead_bytes);
         if bytes <= limits::SMALL_RESPONSE_BYTES {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
+use ottla_env::compiled_once;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction};
 use ottla_groups::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use ottla_groups::{GroupDeletion, GroupError, OffsetCommit};
@@ -51,6 +52,7 @@ type PartitionCommit = Result<(PartitionId, CommittedOffset), Kind>;
 impl GroupService<'_> {
     /// Stores offsets. Returns the request with a result in the place of each offset. A partition that does not
     /// exist, or whose metadata is too long, fails alone.
+    #[compiled_once]
     pub async fn commit_offsets(
         self,
         group: ClientName,
@@ -157,6 +159,7 @@ impl GroupService<'_> {
 
     /// Deletes committed offsets. Those of topics that a member subscribes to stay. A partition without an offset is
     /// no error.
+    #[compiled_once]
     pub async fn delete_offsets(
         self,
         group: ClientName,

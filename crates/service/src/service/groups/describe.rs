@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
+use ottla_env::compiled_once;
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::streams::StreamsGroupDescription;
@@ -20,6 +21,7 @@ type Descriptions<T> = (Vec<Result<T, GroupError>>, Option<Reservation>);
 
 impl GroupService<'_> {
     /// Describes classic groups.
+    #[compiled_once]
     pub async fn describe(self, groups: Vec<ClientName>) -> Descriptions<GroupDescription> {
         let describe = move |group: GroupId, mut memory: Reservation, deadline: Instant| async move {
             Ok((self.coordinator().describe(&group, &mut memory, deadline).await?, memory))
@@ -28,6 +30,7 @@ impl GroupService<'_> {
     }
 
     /// Describes consumer groups or share groups, each if the caller may describe all its assigned topics.
+    #[compiled_once]
     pub async fn describe_consumers(
         self,
         groups: Vec<ClientName>,
@@ -45,6 +48,7 @@ impl GroupService<'_> {
     }
 
     /// Describes Streams groups, each if the caller may describe all topics of its topology.
+    #[compiled_once]
     pub async fn describe_streams(
         self,
         groups: Vec<ClientName>,

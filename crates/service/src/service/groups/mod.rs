@@ -24,6 +24,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::names::ClientTopic;
+use ottla_env::compiled_once;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{
     ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators, GroupCoordinator,
@@ -160,6 +161,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// Joins a classic group. Returns when the next generation begins.
+    #[compiled_once]
     pub async fn join_group(
         self,
         group: ClientName,
@@ -178,6 +180,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// Returns a member's assignment when the leader's is stored.
+    #[compiled_once]
     pub async fn sync_group(
         self,
         group: ClientName,
@@ -223,6 +226,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// Renews the session of a member of a classic group.
+    #[compiled_once]
     pub async fn heartbeat(
         self,
         group: ClientName,
@@ -259,6 +263,7 @@ impl<'a> GroupService<'a> {
 
     /// Joins a consumer group, or renews the session in it. Returns the member's progress when it is stored, and the
     /// interval of its heartbeats.
+    #[compiled_once]
     pub async fn consumer_heartbeat(
         self,
         group: ClientName,
@@ -286,6 +291,7 @@ impl<'a> GroupService<'a> {
 
     /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the
     /// right to describe the cluster shows all of them.
+    #[compiled_once]
     pub async fn list(self) -> Result<(Vec<ListedGroup<ClientName>>, Reservation), GroupError> {
         self.list_among(self.virtual_coordinators()).await
     }
@@ -312,6 +318,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// Deletes groups without members, with their offsets. Returns the result of each, in order.
+    #[compiled_once]
     pub async fn delete_groups(self, groups: Vec<ClientName>) -> Vec<Result<(), ServiceErrorKind>> {
         let delete =
             |group| async move { self.delete_group(group).await.map_err(ServiceErrorKind::Group) };

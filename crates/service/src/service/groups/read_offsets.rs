@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::topic_configs::GrowthPolicy;
+use ottla_env::compiled_once;
 use ottla_format::command::CommittedOffset;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerEpoch, GroupError};
@@ -60,6 +61,7 @@ pub struct GroupOffsetsFailure {
 impl GroupService<'_> {
     /// Reads the offsets of groups from the control plane, with one deadline for all. Any broker can. Returns the
     /// result of each group, and the memory of a response with these `sizes`.
+    #[compiled_once]
     pub async fn committed_offsets(
         self,
         requested: Vec<GroupOffsetsRequest>,

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use ottla_env::compiled_once;
 use ottla_format::feature_level::STREAMS_GROUPS_FROM;
 use ottla_groups::GroupError;
 use ottla_groups::streams::topology::{StreamsTopology, TopologyError};
@@ -20,6 +21,7 @@ use crate::service::{AclOperation, ServiceError, ServiceErrorKind as Kind};
 impl GroupService<'_> {
     /// Joins a Streams group, or renews the session in it. Returns the member's progress when it is stored, and the
     /// options of the group. Missing internal topics are created on behalf of the caller.
+    #[compiled_once]
     pub async fn streams_heartbeat(
         self,
         name: ClientName,
@@ -69,6 +71,7 @@ impl GroupService<'_> {
     }
 
     /// Removes a member from a Streams group.
+    #[compiled_once]
     pub async fn streams_leave(
         self,
         name: ClientName,
@@ -80,6 +83,7 @@ impl GroupService<'_> {
     }
 
     /// Checks that the caller may be a member of a Streams group with this topology, and that the cluster has such groups.
+    #[compiled_once]
     pub async fn authorize_streams_member(
         self,
         name: ClientName,

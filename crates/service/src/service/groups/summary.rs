@@ -1,6 +1,7 @@
 //! The consumer groups of the whole cluster in brief, for a caller that has only this broker.
 
 use futures_util::{StreamExt as _, stream};
+use ottla_env::compiled_once;
 use ottla_format::command::GroupKind;
 use ottla_groups::{Coordinators, GroupError, GroupPhase, ListedGroup};
 use ottla_model::{BrokerId, ClientName, ResourceType};
@@ -34,6 +35,7 @@ fn is_of_consumers(protocol_type: &str) -> bool {
 
 impl GroupService<'_> {
     /// Asks the coordinator of a group. A group of another kind is not found.
+    #[compiled_once]
     pub async fn summarize(self, id: ClientName) -> Result<ConsumerGroupSummary, GroupError> {
         let mut described = self.describe_consumers(vec![id.clone()], GroupKind::Consumer).await.0;
         match described.pop().ok_or(GroupError::Internal)? {

@@ -11,6 +11,7 @@ mod reads;
 use std::sync::atomic::Ordering;
 
 use ottla_control_api::{CallError, TypedCalls as _, commands};
+use ottla_env::compiled_once;
 use ottla_format::command::{ChangeOwned, OwnedReceipt, OwnedRefusal, TransactionRefusal};
 use ottla_format::limits::{OWNED_BYTES_MAX, OWNED_BYTES_PER_ID_MAX, OWNED_HOLDS_PER_TOPIC_MAX};
 use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedHold, OwnedOutcome, OwnedVersion};
@@ -60,6 +61,7 @@ impl Service {
     }
 
     /// Either of the two, for a sender that repeats it after a time-out.
+    #[compiled_once]
     pub async fn attempt_owned(
         &self,
         caller: &Caller,
@@ -104,6 +106,7 @@ impl Service {
     }
 
     /// Removes all documents and holds of a transactional id. Needs WRITE on it, or ALTER on the namespace.
+    #[compiled_once]
     pub async fn delete_owned(&self, caller: &Caller, id: &str) -> Result<(), ServiceError> {
         let access = self.access(caller);
         let stored = owner_id(or_administrator(access), AclOperation::Write, id)?;

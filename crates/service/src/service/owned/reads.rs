@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_control_api::{DocumentPage, DocumentRead, TypedCalls as _, queries};
+use ottla_env::compiled_once;
 use ottla_format::command::DocumentRange;
 use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::limits::{OWNED_KEY_BYTES_MAX, TRANSACTIONAL_ID_BYTES_MAX};
@@ -23,6 +24,7 @@ use crate::service::{Access, Caller, Service, ServiceError, ServiceErrorKind as 
 
 impl Service {
     /// The documents of a transactional id whose keys begin with `prefix`, at one version.
+    #[compiled_once]
     pub async fn read_owned(
         &self,
         caller: &Caller,
@@ -42,6 +44,7 @@ impl Service {
     }
 
     /// One page of them, behind the key `after`.
+    #[compiled_once]
     pub async fn read_owned_page(
         &self,
         caller: &Caller,
@@ -57,6 +60,7 @@ impl Service {
     }
 
     /// Waits until a restore would keep a version of an id. Returns false if a restore may have undone it.
+    #[compiled_once]
     pub async fn await_owned_archive(
         &self,
         caller: &Caller,
@@ -75,6 +79,7 @@ impl Service {
     }
 
     /// A page of the ids that own documents and that the caller may describe, in order. An empty page is the last.
+    #[compiled_once]
     pub async fn list_owners(
         &self,
         caller: &Caller,

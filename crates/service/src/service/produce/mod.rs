@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::topic_configs::WriteClass;
+use ottla_env::compiled_once;
 use ottla_env::net::PeerClose;
 use ottla_format::command::{BatchOutcome, BatchRefusal};
 use ottla_model::{Offset, PartitionId, ProducerId, ResourceType, TimestampMs};
@@ -172,6 +173,7 @@ impl Drop for CountedProduce {
 
 impl Service {
     /// Waits for the memory of a produce of `bytes`, within the caller's share of the write path's budget.
+    #[compiled_once]
     pub async fn reserve_produce(
         &self,
         caller: &Caller,
@@ -181,6 +183,7 @@ impl Service {
     }
 
     /// Checks batches and appends the valid ones. Returns when they are in the buffer.
+    #[compiled_once]
     pub async fn produce(
         &self,
         caller: &Caller,
@@ -305,6 +308,7 @@ impl Service {
 
     /// A topic that the caller may write, with the bytes of its longest batch. A missing one is created, if the
     /// broker's settings allow it.
+    #[compiled_once]
     pub async fn topic_to_write(
         &self,
         caller: &Caller,
@@ -341,6 +345,7 @@ impl Service {
     }
 
     /// Allocates the id of an idempotent producer. Its epoch is 0.
+    #[compiled_once]
     pub async fn new_producer_id(&self, caller: &Caller) -> Result<ProducerId, Kind> {
         self.authorize_producer(caller, None)?;
         self.context.producers.ids.next().await.map_err(|error| Kind::of_producer_id(&error))
@@ -378,6 +383,7 @@ impl PendingProduce {
 
     /// Waits until all batches are decided, the time-out is over, or the broker is cut off. Returns the outcomes of
     /// each topic, in the order of the request.
+    #[compiled_once]
     pub async fn outcomes(self) -> Vec<Vec<ProduceOutcome>> {
         let Self { view, topics, mut ticket, counted, route, window, cut_off, .. } = self;
         let outcomes = tokio::select! {

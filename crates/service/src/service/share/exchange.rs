@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use ottla_env::compiled_once;
 use ottla_format::command::{
     AcknowledgeType, Acknowledgement, AcquiredRange, RecordExchange, ShareOperation, ShareOutcome,
     ShareRefusal,
@@ -69,6 +70,7 @@ pub struct SharePartitionReply {
 
 impl PendingExchange {
     /// Returns when the acknowledgements are durable, and records are acquired or the wait for them is over.
+    #[compiled_once]
     pub async fn complete(mut self) -> ShareReply {
         let wants_records = self.source.options.records_max > 0 && !self.source.wanted.is_empty();
         let admitted = if wants_records { self.admit().await } else { Err(()) };

@@ -20,6 +20,7 @@ mod workers;
 use std::time::Duration;
 
 use ottla_control_api::AuthorSource;
+use ottla_env::compiled_once;
 use ottla_format::feature_level::SHARE_GROUPS_FROM;
 use ottla_format::limits::{GROUP_ID_BYTES_MAX, SHARE_MEMBER_BYTES_MAX};
 use ottla_groups::{ConsumerHeartbeat, ConsumerProgress, GroupError};
@@ -77,6 +78,7 @@ impl Service {
 
     /// Joins or leaves a share group, or renews the session in it. Returns the member's progress when it is stored, and
     /// the interval of its heartbeats.
+    #[compiled_once]
     pub async fn share_heartbeat(
         &self,
         caller: &Caller,

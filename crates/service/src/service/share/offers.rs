@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use ottla_env::compiled_once;
 use ottla_format::command::DeliveryCursor;
 use ottla_model::{Offset, PartitionId};
 use ottla_storage::budget::Reservation;
@@ -49,6 +50,7 @@ impl PreparedOffers {
 
 impl OfferSource {
     /// Prepares an attempt. The window of the `acknowledged` partitions, which ascend, may open with it.
+    #[compiled_once]
     pub async fn prepare(&self, acknowledged: &[PartitionId]) -> PreparedOffers {
         let errors =
             self.service.refresh_cursors(&self.caller, &self.session.member.0, &self.wanted).await;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{ShareOperation, ShareRefusal};
 use ottla_groups::GroupError;
 use ottla_model::{ClientName, GroupId, Offset, PartitionId, ResourceType, TimestampMs, TopicId};
@@ -140,6 +141,7 @@ impl Service {
     }
 
     /// The progress in these partitions, or in all that the caller may describe. `memory` grows with it.
+    #[compiled_once]
     pub async fn describe_share_offsets(
         &self,
         caller: &Caller,
@@ -188,6 +190,7 @@ impl Service {
     }
 
     /// Sets start offsets of a group without members, which need not exist. Their delivery counts begin again.
+    #[compiled_once]
     pub async fn alter_share_offsets(
         &self,
         caller: &Caller,
@@ -219,6 +222,7 @@ impl Service {
     }
 
     /// Deletes the start offsets of a group without members in these topics.
+    #[compiled_once]
     pub async fn delete_share_offsets(
         &self,
         caller: &Caller,

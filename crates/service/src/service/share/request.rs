@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::ShareNumber;
 use ottla_control_api::names::ClientTopic;
+use ottla_env::compiled_once;
 use ottla_format::command::Acknowledgement;
 use ottla_model::{ClientName, PartitionId};
 use tokio::time::{Instant, timeout};
@@ -67,6 +68,7 @@ pub(super) fn readable(
 
 impl Service {
     /// Begins a request. An error is that of the whole request, which then has acknowledged nothing.
+    #[compiled_once]
     pub async fn begin_share_request(
         &self,
         caller: &mut Caller,

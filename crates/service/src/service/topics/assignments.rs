@@ -11,6 +11,7 @@ use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{OpError, TopicCommands as _, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{AssignRefusal, AssignReplicas, ReplicaAssignment};
 use ottla_format::limits::CONFIG_VALUE_BYTES_MAX;
 use ottla_model::{BrokerId, ResourceType, TopicId};
@@ -93,6 +94,7 @@ pub(super) fn fitting_config(config: String) -> Result<String, ServiceError> {
 impl Service {
     /// Assigns partitions to brokers, with one command for each topic. `None` cancels a reassignment, of which none is
     /// ever in progress. `keeps_factor` refuses another number of replicas.
+    #[compiled_once]
     pub async fn reassign_partitions(
         &self,
         caller: &Caller,

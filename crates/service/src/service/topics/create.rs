@@ -8,7 +8,7 @@ use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _, retry};
-use ottla_env::Random;
+use ottla_env::{Random, compiled_once};
 use ottla_format::command::{CreateTopic, CreateTopicRefusal, ReplicaAssignment};
 use ottla_model::{BrokerId, ResourceType, TopicId, TopicName};
 use tokio::time::Instant;
@@ -62,6 +62,7 @@ pub struct CreatedTopic {
 
 impl Service {
     /// Creates topics.
+    #[compiled_once]
     pub async fn create_topics(
         &self,
         caller: &Caller,

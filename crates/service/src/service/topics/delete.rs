@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{TopicCommands as _, retry};
+use ottla_env::compiled_once;
 use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
 
@@ -25,6 +26,7 @@ pub struct TopicDeletion<'a> {
 impl Service {
     /// Deletes topics, and returns them. Their records are gone at once. An alias is deleted without its topic.
     /// A zero `timeout` stands for the default.
+    #[compiled_once]
     pub async fn delete_topics(
         &self,
         caller: &Caller,

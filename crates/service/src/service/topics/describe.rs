@@ -6,6 +6,7 @@ use std::iter::repeat;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ProducerStatus, retry};
+use ottla_env::compiled_once;
 use ottla_model::{Offset, TopicId, TopicName};
 use tokio::time::Instant;
 
@@ -54,6 +55,7 @@ impl Service {
 
     /// Looks up topics. With `may_create`, a missing one is created with the defaults when the broker's settings allow
     /// it. One call creates a bounded number of topics, and the next one the rest.
+    #[compiled_once]
     pub async fn describe_topics(
         &self,
         caller: &Caller,
@@ -108,6 +110,7 @@ impl Service {
 
     /// The idempotent producers that partitions remember, the newest first. All results together have at most
     /// [`limits::DESCRIBED_PRODUCERS_MAX`].
+    #[compiled_once]
     pub async fn describe_producers(
         &self,
         caller: &Caller,

@@ -3,6 +3,7 @@
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ControlPlane, OpError, retry};
+use ottla_env::compiled_once;
 use ottla_format::command::{CreatePartitions, ReplicaAssignment};
 use ottla_model::{BrokerId, ResourceType};
 use tokio::time::Instant;
@@ -35,6 +36,7 @@ pub struct NewPartitions<'a> {
 
 impl Service {
     /// Grows topics to a new number of partitions, with one command each.
+    #[compiled_once]
     pub async fn add_partitions(
         &self,
         caller: &Caller,

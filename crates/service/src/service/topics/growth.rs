@@ -9,7 +9,7 @@ use ottla_control_api::PartitionBounds;
 use ottla_control_api::namespace_limits::{NamespaceLimit, NamespaceMeasure};
 use ottla_control_api::topic_configs::{GROWTH_MOVES_KEYS, GrowthPolicy};
 use ottla_control_api::view::TopicInfo;
-use ottla_env::spawn_blocking;
+use ottla_env::{compiled_once, spawn_blocking};
 use ottla_format::limits::PARTITIONS_MAX;
 use ottla_model::{
     GroupId, LEADER_EPOCH, NamespaceName, Offset, PartitionId, PartitionIndex, TopicId,
@@ -160,6 +160,7 @@ impl GrowthService<'_> {
 
     /// Looks for a key in a sample of a topic's records: the first and the last ones of its partitions, and those at
     /// these offsets. Each list has an offset for each partition.
+    #[compiled_once]
     pub async fn find_key(
         self,
         topic: TopicId,

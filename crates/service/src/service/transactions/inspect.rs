@@ -6,6 +6,7 @@ use ottla_control_api::{
     CallError, OFFSETS_TOPIC_ID, OpenRange, TRANSACTION_PAGE, TransactionControl as _,
     TransactionDescription, TransactionSummary, offsets_partition, retry,
 };
+use ottla_env::compiled_once;
 use ottla_format::command::TransactionRefusal;
 use ottla_groups::GroupError;
 use ottla_groups::name_pattern::{Alphabet, InvalidPattern, NamePattern};
@@ -85,6 +86,7 @@ pub struct DescribedTransaction {
 
 impl Service {
     /// The transactional ids that this broker coordinates and the caller may describe, with their memory.
+    #[compiled_once]
     pub async fn list_transactions(
         &self,
         caller: &Caller,
@@ -137,6 +139,7 @@ impl Service {
     }
 
     /// Describes a transactional id. `memory` and `deadline` are those of the request, which may name many.
+    #[compiled_once]
     pub async fn describe_transaction(
         &self,
         caller: &Caller,
@@ -208,6 +211,7 @@ impl Service {
 
     /// Aborts a producer's open transaction if it has records in one of these partitions, and fences the producer.
     /// The transaction ends in all of its partitions. A partition in which none is open is no error.
+    #[compiled_once]
     pub async fn abort_transaction(
         &self,
         caller: &Caller,

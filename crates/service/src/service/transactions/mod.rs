@@ -21,6 +21,7 @@ use ottla_control_api::{
     CallError, CallErrorKind, TransactionCommand, TransactionConfigs, TransactionControl as _,
     TransactionReply, commands, retry,
 };
+use ottla_env::compiled_once;
 use ottla_format::command::{
     AddToTransaction, EndTransaction, InitTransactions, TransactionRefusal,
 };
@@ -59,6 +60,7 @@ fn unavailable(error: &CallError) -> Kind {
 
 impl Service {
     /// Checks that the cluster's feature level has transactions.
+    #[compiled_once]
     pub async fn check_transactions_enabled(&self) -> Result<(), Kind> {
         match has_level(&self.context, TRANSACTIONS_FROM).await {
             Ok(true) => Ok(()),
@@ -69,6 +71,7 @@ impl Service {
 
     /// Assigns the next epoch of a transactional id, which aborts its open transaction and fences earlier producers.
     /// `expected` is the producer that asks for its own next epoch.
+    #[compiled_once]
     pub async fn init_transactions(
         &self,
         caller: &Caller,
@@ -118,6 +121,7 @@ impl Service {
     }
 
     /// Adds partitions to a transaction: all of them, or none. Returns the result of each.
+    #[compiled_once]
     pub async fn add_to_transaction(
         &self,
         caller: &Caller,
@@ -129,6 +133,7 @@ impl Service {
 
     /// The same for a node of Kafka, which has authorized its client. With `verifies_only` it adds nothing, and
     /// refuses the partitions that are not in the transaction.
+    #[compiled_once]
     pub async fn add_partitions_for_node(
         &self,
         caller: &Caller,
@@ -190,6 +195,7 @@ impl Service {
     }
 
     /// Lets a transaction commit offsets of a group.
+    #[compiled_once]
     pub async fn add_offsets(
         &self,
         caller: &Caller,
@@ -210,6 +216,7 @@ impl Service {
     }
 
     /// Commits or aborts a transaction. Returns the producer of the next one, which has a new epoch with `bumps_epoch`.
+    #[compiled_once]
     pub async fn end_transaction(
         &self,
         caller: &Caller,

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_control_api::{AuthorSource, BrokerInfo, BrokerSessions, Retriable as _};
-use ottla_env::delay;
+use ottla_env::{compiled_once, delay};
 use ottla_object_io::StoreError;
 use ottla_storage::view::View;
 use ottla_storage::witness::StoreAccess;
@@ -65,6 +65,7 @@ struct LastReturn {
 
 impl AsideWatch {
     /// Steps aside and returns as often as needed. Never returns. Dropping it is safe at any moment.
+    #[compiled_once]
     pub async fn run(&self) {
         let mut last: Option<LastReturn> = None;
         for round in 0.. {
