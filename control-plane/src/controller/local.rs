@@ -348,3 +348,18 @@ impl LocalControlPlane {
             .map_err(|error| CallError::Internal(error.to_string()))
     }
 }
+
+#[cfg(test)]
+impl LocalControlPlane {
+    /// The same, with a role that the test controls.
+    pub(super) fn with_role(&self, role: watch::Receiver<ControllerRole>) -> Self {
+        let Self { cluster, raft, machine, peers, .. } = self;
+        Self {
+            cluster: *cluster,
+            raft: raft.clone(),
+            machine: machine.clone(),
+            role,
+            peers: peers.clone(),
+        }
+    }
+}

@@ -29,6 +29,12 @@ pub(crate) fn choose_successor(raft: &Raft) -> Option<u64> {
     ranked.max().map(|(_, _, id)| id)
 }
 
+/// Whether Raft knows another node as the leader.
+pub(crate) fn follows_another(raft: &Raft) -> bool {
+    let leader = raft.metrics().borrow_watched().current_leader;
+    leader.is_some_and(|leader| leader != *raft.node_id())
+}
+
 /// [`hand_over`] to one voter.
 pub(crate) async fn hand_over_to(raft: &Raft, successor: u64) {
     let own = *raft.node_id();

@@ -9,15 +9,18 @@
 //! | follows | the leader, which ships its log at once |
 //! | has no leader that answers this question | the bucket |
 //!
-//! A leader without a successor acknowledges until its term ends, and archives the rest then.
+//! A leader without a successor acknowledges until its term ends, and archives the rest then. A successor can still
+//! appear and write that rest first, so the controller keeps asking during and after its own end. A stop therefore fails only at
+//! its deadline, or when another history owns the bucket.
 
 use std::convert::Infallible;
 
 use ottla_control_api::{ControlPlane, TypedCalls as _, queries};
-use ottla_env::delay;
-use ottla_model::AppliedIndex;
+use ottla_env::{compiled_once, delay};
+use ottla_model::{AppliedIndex, ClusterId};
 use ottla_object_io::Store;
 use thiserror::Error;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::start_stop::Controller;
@@ -29,7 +32,8 @@ use crate::controller::ownership::lease_loan::lend_lease;
 use crate::limits::{
     ARCHIVE_END_LISTING_PAUSE, ARCHIVE_END_POLL, STOP_CATCH_UP_MAX, TRANSFER_DEADLINE,
 };
-use crate::raft::{choose_successor, hand_over, hand_over_to};
+use crate::raft::{StateMachine, choose_successor, follows_another, hand_over, hand_over_to};
+use crate::state::State;
 
 /// A stop that ended before the archive had every acknowledged change.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -51,6 +55,7 @@ impl Controller {
     ///
     /// # Errors
     /// When the archive may lack such a change. The controller has stopped all the same.
+    #[compiled_once]
     pub async fn stop_archived(
         self,
         leader: &dyn ControlPlane,
@@ -66,38 +71,56 @@ impl Controller {
         if !self.leads() {
             drop(timeout(STOP_CATCH_UP_MAX, self.until_caught_up()).await);
         }
+        let archive_end = ArchiveEndWatch {
+            archive: &archive,
+            machine: self.machine.clone(),
+            role: self.control.role.clone(),
+            cluster: self.cluster_id(),
+            leader,
+            store: &*options.store,
+        };
         let mut needed = last_client_change(&self.log, &self.machine).await;
         if self.leads() {
-            let waiting = self.until_archived(needed, leader, &*options.store);
             let mut failure = archive.failure.subscribe();
             tokio::select! {
                 biased;
-                () = waiting => {}
+                () = archive_end.until_archived(needed) => {}
                 _ = failure.wait_for(Option::is_some) => {}
                 () = sleep_until(deadline - TRANSFER_DEADLINE) => {}
             }
         }
         self.hand_over().await;
-        let archived = timeout_at(deadline, self.until_archived(needed, leader, &*options.store));
         tokio::select! {
             biased;
-            _ = archived => {}
+            _ = timeout_at(deadline, archive_end.until_archived(needed)) => {}
             never = self.pass_election_on() => match never {},
         }
 
-        let is_last_leader = self.leads();
+        // The role follows Raft in another task, so it can still say "leading" after a hand-over.
+        let has_successor = follows_another(&self.raft);
+        let is_last_leader = self.leads() && !has_successor;
         let log = self.log.clone();
-        let machine = self.machine.clone();
-        let obstacle = self.archive_obstacle();
         archive.stop_deadline.send_replace(Some(deadline));
-        self.end().await;
-        if is_last_leader {
-            needed = last_client_change(&log, &machine).await;
+        let applied = self.machine.with(State::applied);
+        tokio::select! {
+            biased;
+            () = self.end() => {}
+            never = archive_end.follow(applied), if is_last_leader => match never {},
         }
+        if is_last_leader {
+            needed = last_client_change(&log, &archive_end.machine).await;
+        }
+        drop(timeout_at(deadline, archive_end.until_archived(needed)).await);
         if *archive.reached.borrow() >= needed {
             return Ok(());
         }
-        Err(IncompleteArchive { needed, reason: obstacle })
+        let obstacle = match (is_last_leader, has_successor) {
+            (true, _) => "the object store has not answered in time",
+            (false, true) => "the leader has not written it in time",
+            (false, false) => "no leader writes the archive",
+        };
+        let failure = archive.divergence().or_else(|| archive.failure.borrow().clone());
+        Err(IncompleteArchive { needed, reason: failure.unwrap_or_else(|| obstacle.to_owned()) })
     }
 
     /// Hands leadership over, if this controller has it, with its lease of the bucket.
@@ -128,74 +151,70 @@ impl Controller {
     fn leads(&self) -> bool {
         self.control.term().is_ok()
     }
+}
 
-    fn archive_obstacle(&self) -> String {
-        let archive = &self.tasks.archive;
-        let failure = archive.divergence().or_else(|| archive.failure.borrow().clone());
-        match failure {
-            Some(failure) => failure,
-            None if self.leads() => "the object store has not answered in time".to_owned(),
-            None if self.leader().is_some() => "the leader has not written it in time".to_owned(),
-            None => "no leader writes the archive".to_owned(),
-        }
-    }
+/// The sources from which a controller learns the end of the archive. They outlast the controller.
+struct ArchiveEndWatch<'a> {
+    archive: &'a ArchiveControl,
+    machine: StateMachine,
+    role: watch::Receiver<ControllerRole>,
+    cluster: ClusterId,
+    leader: &'a dyn ControlPlane,
+    store: &'a dyn Store,
+}
 
+impl ArchiveEndWatch<'_> {
     /// Waits until the archive has an entry, or can never get it.
-    async fn until_archived(
-        &self,
-        needed: AppliedIndex,
-        leader: &dyn ControlPlane,
-        store: &dyn Store,
-    ) {
-        let archive = &self.tasks.archive;
-        let mut reached = archive.reached.subscribe();
+    async fn until_archived(&self, needed: AppliedIndex) {
+        let mut reached = self.archive.reached.subscribe();
         tokio::select! {
             biased;
             _ = reached.wait_for(|reached| *reached >= needed) => {}
-            _ = archive.until_diverged() => {}
-            never = ask_leader(archive, leader, needed) => match never {},
-            never = self.watch_bucket(store) => match never {},
+            _ = self.archive.until_diverged() => {}
+            never = self.follow(needed) => match never {},
         }
     }
 
-    async fn watch_bucket(&self, store: &dyn Store) -> Infallible {
+    /// Notes each progress of the archive that another controller makes, and asks the leader to hurry up to `wanted`.
+    async fn follow(&self, wanted: AppliedIndex) -> Infallible {
+        tokio::select! {
+            biased;
+            never = self.ask_leader(wanted) => match never {},
+            never = self.watch_bucket() => match never {},
+        }
+    }
+
+    async fn ask_leader(&self, needed: AppliedIndex) -> Infallible {
+        loop {
+            if let Ok(last) = self.leader.ask(queries::archived_up_to(needed)).await {
+                self.archive.note_reached(last);
+            }
+            delay(ARCHIVE_END_POLL).await;
+        }
+    }
+
+    async fn watch_bucket(&self) -> Infallible {
         loop {
             delay(ARCHIVE_END_LISTING_PAUSE).await;
-            if self.leads() {
+            if matches!(*self.role.borrow(), ControllerRole::Leading(_)) {
                 continue;
             }
-            match self.read_archive_end(store).await {
-                Ok(last) => self.tasks.archive.note_reached(last),
-                Err(error) => {
-                    drop(self.tasks.archive.failure.send_replace(Some(error.to_string())))
-                }
+            match self.read_archive_end().await {
+                Ok(last) => self.archive.note_reached(last),
+                Err(error) => drop(self.archive.failure.send_replace(Some(error.to_string()))),
             }
         }
     }
 
     /// The last entry in the archived log of this history's line, or in its first snapshot.
-    async fn read_archive_end(&self, store: &dyn Store) -> Result<AppliedIndex, ArchiveError> {
-        let cluster = self.cluster_id();
+    async fn read_archive_end(&self) -> Result<AppliedIndex, ArchiveError> {
         let line = self.machine.with(line_of);
-        let listing = ArchiveListing::read(store, cluster).await?;
+        let listing = ArchiveListing::read(self.store, self.cluster).await?;
         let Some(first) = listing.last_piece(line) else {
             let newest = listing.snapshots(line).next();
             return Ok(newest.map_or(AppliedIndex(0), |snapshot| snapshot.applied));
         };
-        let piece = read_piece(store, cluster, line, first).await?;
+        let piece = read_piece(self.store, self.cluster, line, first).await?;
         Ok(AppliedIndex(piece.end().saturating_sub(1)))
-    }
-}
-
-async fn ask_leader(
-    archive: &ArchiveControl,
-    leader: &dyn ControlPlane,
-    needed: AppliedIndex,
-) -> Infallible {
-    loop {
-        if let Ok(last) = leader.ask(queries::archived_up_to(needed)).await {
-            archive.note_reached(last);
-        }
-        delay(ARCHIVE_END_POLL).await;
     }
 }

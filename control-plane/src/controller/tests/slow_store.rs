@@ -15,12 +15,14 @@ use ottla_model::{AppliedIndex, ClusterId};
 use ottla_object_io::faults::{FaultRates, FaultStore, Latency};
 use ottla_object_io::{Store, memory};
 use ottla_test_kit::TestNetwork;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::cluster::{ClusterMember, TestCluster, propose};
 use super::harness::{TOPIC, commit, commit_many};
 use super::owner::{Owner, bucket};
 use crate::archive::read_archive;
+use crate::controller::leader::leadership::ControllerRole;
 use crate::controller::{ArchiveOptions, BucketOptions, IncompleteArchive};
 use crate::limits::ARCHIVE_TAIL_PIECES_MAX;
 
@@ -189,6 +191,39 @@ async fn a_leader_that_alone_lacks_the_store_leaves_the_archive_to_its_successor
     let others = cluster.members.values().map(|member| member.controller.api());
     let successor = AnyOf(others.collect());
     assert_eq!(stopping.controller.stop_archived(&successor, deadline).await, Ok(()));
+    assert!(cluster.has_archived(entry).await);
+}
+
+/// On several threads, a stop can read its role just before another task ends the term. Here that role never changes.
+#[tokio::test(start_paused = true)]
+async fn a_stop_that_reads_a_stale_role_after_its_hand_over_reports_no_incomplete_archive() {
+    let machines = TestCluster::new(3);
+    let _entered = machines.network.enter();
+    let mut cluster = ArchivingCluster::start(&machines).await;
+    cluster.faults.values().for_each(|store| set_latency(store, Duration::from_millis(100)));
+    let entry = cluster.change().await;
+    let mut member = cluster.members.remove(&cluster.leader).unwrap();
+    let stopping = &mut member.controller;
+    let api = stopping.api();
+    let leading = ControllerRole::Leading(stopping.control.term().unwrap());
+    let stale_role = watch::Sender::new(leading);
+    stopping.control = Arc::new(stopping.control.with_role(stale_role.subscribe()));
+    let changes = async {
+        for total in 6.. {
+            let grow = CommandBody::CreatePartitions(CreatePartitions { topic: TOPIC, total });
+            if api.propose(grow).await.is_err() {
+                return total;
+            }
+            delay(Duration::from_millis(10)).await;
+        }
+        unreachable!("the leader stops")
+    };
+    let others = cluster.members.values().map(|member| member.controller.api());
+    let successor = AnyOf(others.collect());
+    let stop = member.controller.stop_archived(&successor, Instant::now() + GRACE);
+    let (stopped, refused_total) = tokio::join!(stop, changes);
+    assert!(refused_total > 7, "the leader acknowledges changes while it waits");
+    assert_eq!(stopped, Ok(()));
     assert!(cluster.has_archived(entry).await);
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_archive::read_archive;
+use ottla_control_plane::limits::TRANSFER_DEADLINE;
 use ottla_control_plane::state::State;
 use ottla_model::ClusterId;
 use ottla_object_io::faults::{FaultRates, Latency};
@@ -14,6 +15,7 @@ use super::steps::{HARM_MS, IDLE_MS, small_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::failures::RETURN_MS_MAX;
 use crate::nodes::layout::{ClientSet, INLINE_IN_NEW_CLUSTER, Layout};
+use crate::nodes::log_lines::{await_line, is_line_awaited};
 use crate::nodes::world::World;
 use crate::protocol::checker::Violation;
 
@@ -22,6 +24,9 @@ const SLOW_REQUEST: Duration = Duration::from_secs(3);
 
 /// A batch that needs no request of the store is acknowledged in this time, with the rest of its producer.
 const INLINE_MS_MAX: u64 = 1_000;
+
+/// From its hand-over, a leader learns in this time that its successor has completed the archive.
+const STOP_MS_MAX: u64 = 8_000;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -35,6 +40,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: inline_cluster,
         run: World::stop_on_slow_store,
         defect: Some((RuleDefect::StopCutShort, "I-ACK")),
+    },
+    Scenario {
+        name: "stop_with_late_successor",
+        layout: || steady(inline_cluster()),
+        run: World::stop_with_late_successor,
+        defect: None,
     },
     Scenario {
         name: "start_on_refusing_store",
@@ -121,6 +132,36 @@ impl World {
             return Err("I-ACK: the archive lacks records after a stop".to_owned());
         }
         Ok(())
+    }
+
+    /// A leader that stops takes itself for the last leader, and then loses the store. Its successor is late, and
+    /// completes the archive. The stop must learn that, and end at once.
+    fn stop_with_late_successor(&mut self) -> Result<(), Violation> {
+        self.begin_inline()?;
+        let leader = self.leader().ok_or("there is no leader")?;
+        // No write that begins with the hand-over ends before the transfer is given up.
+        let usual = 2 * TRANSFER_DEADLINE + Duration::from_millis(200);
+        let latency = Latency { usual, ..Latency::default() };
+        self.servers[leader].store.set_rates(FaultRates { latency, ..FaultRates::default() });
+        self.pass(HARM_MS)?;
+        await_line("transferring leadership");
+        self.servers[leader].is_wanted = false;
+        self.servers[leader].stop();
+        self.within(RETURN_MS_MAX, "the leader does not hand over", |_| !is_line_awaited())?;
+        self.servers[leader].store.set_outage(true);
+        let until_ms = self.now_ms + TRANSFER_DEADLINE.as_millis() as u64 + 200;
+        for (at, server) in self.servers.iter_mut().enumerate() {
+            if at != leader && server.is_controller() {
+                server.frozen_until_ms = until_ms;
+            }
+        }
+        self.within(STOP_MS_MAX, "the stop has missed the end of the archive", |world| {
+            !world.servers[leader].is_up()
+        })?;
+        self.servers[leader].store.set_rates(FaultRates::default());
+        self.servers[leader].store.set_outage(false);
+        self.start_again(leader);
+        self.end()
     }
 
     /// L3: the first record of a connected producer needs no claim.

@@ -19,7 +19,7 @@ use ottla_object_io::faults::FaultStore;
 use ottla_telemetry::Metrics;
 use ottla_test_kit::{CallFaults, FaultyControlPlane};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::defects::{Defect, DefectiveControlPlane};
 use super::faults::Faults;
@@ -36,6 +36,8 @@ use crate::protocol::bucket::Bucket;
 
 /// The interval at which calls that were held back arrive.
 const HELD_CALLS_ARRIVE: Duration = Duration::from_secs(3);
+/// A stop reports an incomplete archive only after this time, unless another history has taken the bucket.
+const ARCHIVE_WAIT_MIN: Duration = Duration::from_millis(18_500);
 
 /// The failure of a write or a sync.
 const DISK_ERROR: DiskFault = DiskFault::Error(io::ErrorKind::Other);
@@ -131,8 +133,14 @@ async fn run_node(node: Arc<Node>, stopped: oneshot::Receiver<()>, phase: &Mutex
         Ok(()) = stopped => *lock(phase) = Phase::Draining(metrics.clone()),
     }
     let node = Arc::into_inner(node).expect("the world keeps no node between two turns");
-    let is_in_time = timeout(DRAIN_MAX, node.stop()).await.is_ok();
-    *lock(phase) = Phase::Stopped { is_in_time, metrics };
+    let began = Instant::now();
+    let outcome = timeout(DRAIN_MAX, node.stop()).await;
+    *lock(phase) = match outcome {
+        Ok(Err(error)) if began.elapsed() < ARCHIVE_WAIT_MIN => {
+            Phase::Ended(format!("its stop gave up after {:?}: {error}", began.elapsed()))
+        }
+        _ => Phase::Stopped { is_in_time: outcome.is_ok(), metrics },
+    };
 }
 
 impl Server {
