@@ -13,17 +13,18 @@ const VARIABLES: &str = "ada='~ottla~red~ada'; group='~ottla~red~billing'
 ";
 
 /// Commands after the migration, each with its exit code and a part of its output.
-const MIGRATED: [(&str, i32, &str); 15] = [
+const MIGRATED: [(&str, i32, &str); 16] = [
     ("ottla user list", 0, "\n~ottla~red~ada"),
     ("ottla group list", 0, "\n~ottla~red~billing"),
     ("ottla txn list", 0, "\n~ottla~red~engine"),
-    ("ottla quota list", 0, "user=~ottla~red~ada"),
+    ("ottla quota list", 0, "\n~ottla~red~ada"),
     ("ottla acl list --principal $ada", 0, "wages"),
     ("ottla acl check --principal $ada --operation describe --topic wages", 5, ""),
+    ("ottla acl check --principal $ada --operation read --group $group", 0, "allowed"),
     ("as_ada ottla topic describe wages", 5, ""),
     // The prefix of this DENY is too short to be reserved.
     ("as_ada ottla group lag '~ottla~blue~g'", 5, ""),
-    ("as_ada ottla group lag $group -o json | tr -d ' \n'", 0, "\"lag\":1"),
+    ("as_ada ottla group lag $group -o json | tr -d ' \n'", 0, "\"committed\":2"),
     ("kcat_as_ada -G $group -e -q orders | tr '\n' .", 0, "three."),
     ("as_ada ottla group lag $group -o json | tr -d ' \n'", 0, "\"lag\":0"),
     ("echo four | kcat_as_ada -P -t orders -X 'transactional.id=~ottla~red~engine'", 0, ""),

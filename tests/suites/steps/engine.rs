@@ -242,8 +242,8 @@ async fn the_engine_writes_the_same_through_an_upgrade_from_the_last_release() -
 
 #[tokio::test]
 async fn endpoints_are_refused_until_an_upgrade_to_their_level_is_final() -> Result<()> {
-    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
     ottla_tests::isolate!(Light);
+    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
     let scratch = Scratch::new("steps-level")?;
     let below = DOCUMENTS_FROM.0 - 1;
     let mut server = Server::new(&scratch, "ottla")?.env(LEVEL_MAX, &below.to_string());

@@ -207,7 +207,8 @@ async fn the_variable_is_ignored_until_the_cluster_has_a_namespace() -> Result<(
     site.says("OTTLA_NAMESPACE=rde ottla topic delete outer --yes", 4, "no namespace rde").await?;
     site.says("OTTLA_NAMESPACE=Red ottla topic delete outer --yes", 2, "OTTLA_NAMESPACE=Red")
         .await?;
-    site.says("OTTLA_NAMESPACE=Red ottla topic purge outer", 2, "OTTLA_NAMESPACE=Red").await?;
+    site.says("OTTLA_NAMESPACE=Red ottla topic describe outer --storage", 2, "OTTLA_NAMESPACE=Red")
+        .await?;
     site.lists("ottla topic list", &["outer"]).await?;
     scratch.done();
     Ok(())

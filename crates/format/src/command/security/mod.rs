@@ -440,6 +440,6 @@ impl CommandField for SecurityChange {
 }
 
 impl ListedField for SecurityChange {
-    const BYTES_MIN: usize = 3;
+    const BYTES_MIN: usize = 2;
     const COUNT: &'static str = "count of security changes";
 }

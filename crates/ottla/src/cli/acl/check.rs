@@ -8,6 +8,7 @@ use ottla_client::acls::describe_acls;
 use ottla_client::address::broker_configs;
 use ottla_client::cluster::{ClusterClient, broker_addresses};
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_control_api::names::NameScope;
 use ottla_model::{AclBinding, AclOperation, Principal, ResourceType};
 use ottla_operations::rule_flaws::SUBJECT_RESOURCE_PREFIX;
 use serde::Serialize;
@@ -75,22 +76,37 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
     }
     acls.sort();
     acls.dedup();
-    let index: AclIndex = acls.into_iter().collect();
+    // The authorizer takes stored names, in which a reserved name would stand for a namespace.
+    let scope = NameScope::ROOT.allowing_reserved(true);
+    let index: AclIndex = acls.iter().map(|acl| scope.stored_acl(acl)).collect();
+    let stored_principal = scope.stored_principal(&principal);
     let options = authorizer_options(&args.node).await?;
     let group = |name: &String| Principal::group(name.strip_prefix("Group:").unwrap_or(name));
     let groups: &[Principal] = &args.member_of.iter().map(group).collect::<Vec<_>>();
     let rows = accesses.into_iter().map(|(kind, name, operation)| {
         // No client has the unspecified address.
         let from = host.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        let query =
-            AccessQuery { principal: &principal, groups, host: from, operation, kind, name };
+        let stored_name = scope.guarded(name);
+        let query = AccessQuery {
+            principal: &stored_principal,
+            groups,
+            host: from,
+            operation,
+            kind,
+            name: &stored_name,
+        };
         let own = index.explain(&options, query);
         let topic = topic_of_subject(kind, name);
         let of_topic = topic.map(|name| index.explain(&options, AccessQuery { name, ..query }));
         let found = of_topic
             .filter(|of_topic| topic_decides(own.decision, of_topic.decision))
             .unwrap_or(own);
-        let rows = |acls: &[AclBinding]| acls.iter().map(AclRow::from).collect();
+        let rows = |acls: &[AclBinding]| {
+            acls.iter()
+                .filter_map(|acl| scope.shown_acl(acl))
+                .map(|acl| AclRow::from(&acl))
+                .collect()
+        };
         DecisionRow {
             principal: principal.to_string(),
             host,
