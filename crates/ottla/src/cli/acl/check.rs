@@ -65,17 +65,7 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
     }
     let host = args.host.as_deref().map(str::parse::<IpAddr>).transpose();
     let host = host.map_err(|_| Failure::of_usage("--host takes an IP address"))?;
-    let mut client = ClusterClient::open(args.node.address.broker().await?).await?;
-    let mut acls = Vec::new();
-    for (kind, name) in args.operations.with_implied(&args.resources) {
-        for name in [name].into_iter().chain(topic_of_subject(kind, name)) {
-            acls.extend(
-                describe_acls(&mut client, Some((kind, name)), PatternFilter::Match).await?,
-            );
-        }
-    }
-    acls.sort();
-    acls.dedup();
+    let acls = matching_acls(args).await?;
     // The authorizer takes stored names, in which a reserved name would stand for a namespace.
     let scope = NameScope::ROOT.allowing_reserved(true);
     let index: AclIndex = acls.iter().map(|acl| scope.stored_acl(acl)).collect();
@@ -131,6 +121,22 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
         false => Err(Failure::new(printable(&format!("{principal} is denied")))
             .with_kind(FailureKind::Denied)),
     }
+}
+
+/// The ACLs that cover one of the resources.
+async fn matching_acls(args: &CheckAclArgs) -> Result<Vec<AclBinding>, Failure> {
+    let mut client = ClusterClient::open(args.node.address.broker().await?).await?;
+    let mut acls = Vec::new();
+    for (kind, name) in args.operations.with_implied(&args.resources) {
+        for name in [name].into_iter().chain(topic_of_subject(kind, name)) {
+            acls.extend(
+                describe_acls(&mut client, Some((kind, name)), PatternFilter::Match).await?,
+            );
+        }
+    }
+    acls.sort();
+    acls.dedup();
+    Ok(acls)
 }
 
 /// The topic `T` of the subjects `T-key` and `T-value`, whose ACLs apply to them too.
