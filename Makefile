@@ -171,7 +171,7 @@ e2e: dev test-tools ## Runs the end-to-end suites of `make test` (ONLY=kill:: fo
 
 # The threads only supervise: tests/src/isolation.rs limits the tests that run at a time.
 suites:
-	$(PHASE) $(TEST) $(SUITES) --no-fail-fast -- --test-threads=$$((4 * $(CORES))) $(ONLY)
+	$(PHASE) $(TEST) $(SUITES) --no-fail-fast -- --test-threads=$$((6 * $(CORES))) $(ONLY)
 
 faults: build tools ## Runs the fault and the cluster suite with outages as long as docs/failures.md says (20 minutes)
 	OTTLA_LONG=1 $(TEST) --test suites -- faults:: cluster:: --include-ignored --skip cluster::upgrade --test-threads=2 --nocapture

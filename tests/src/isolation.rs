@@ -7,7 +7,7 @@
 //! * The child leads a process group. The deadline kills the group, also when the test blocks a thread.
 //! * The child kills its group when the supervisor ends, so Ctrl-C leaves no server behind.
 //!
-//! `OTTLA_TEST_SLOTS` sets the room on the machine (default: three per core), `OTTLA_TEST_DEADLINE` the deadline (`20m`).
+//! `OTTLA_TEST_SLOTS` sets the room on the machine (default: five per core), `OTTLA_TEST_DEADLINE` the deadline (`20m`).
 
 use std::io::{self, Write};
 use std::num::NonZero;
@@ -50,7 +50,7 @@ const DEADLINE_LONG: Duration = Duration::from_secs(60 * 60);
 /// Lines of a failed test's error that the summary repeats.
 const CAUSE_LINES: usize = 20;
 /// Tests wait for most of their time.
-const SLOTS_PER_CORE: u32 = 3;
+const SLOTS_PER_CORE: u32 = 5;
 /// Names the test that a child runs. A debugger sets it to stay in one process.
 const CHILD_OF: &str = "OTTLA_TEST_ISOLATED";
 /// Set when the child's standard input closes with its supervisor.
