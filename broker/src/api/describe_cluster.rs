@@ -61,7 +61,7 @@ async fn handle(
     }
     let mut own_fields = TaggedFields::new();
     if WANTS_NAMESPACES.get(&request.unknown_tagged_fields) == 1
-        && let Ok(has_namespaces) = service.has_namespaces().await
+        && let Ok(has_namespaces) = service.has_had_namespaces().await
     {
         own_fields.extend([HAS_NAMESPACES.with(has_namespaces)]);
     }

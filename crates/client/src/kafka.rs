@@ -92,8 +92,9 @@ impl KafkaClient {
             if attempts == NAMESPACE_ATTEMPTS {
                 let reason = format!(
                     "{}: there is no namespace {namespace} that this user may enter; see `ottla \
-                     namespace list`",
-                    client.broker
+                     namespace list`{}",
+                    client.broker,
+                    context.security.namespace.origin_hint()
                 );
                 return Err(Failure::new(reason).with_kind(FailureKind::NotFound));
             }

@@ -1,7 +1,7 @@
 //! The namespace that a client's options name, and whether it applies.
 //!
 //! Scripts can export `OTTLA_NAMESPACE` for another purpose, such as the namespace of Kubernetes. The variable is
-//! therefore *optional*: a cluster without namespaces ignores it. On any other cluster, and when the cluster does not
+//! therefore *optional*: a cluster that never had namespaces ignores it. On any other cluster, and when the cluster does not
 //! say, it counts like the flag, so that a mistyped name never reaches `default`.
 
 use std::sync::{Arc, OnceLock};
@@ -40,6 +40,16 @@ impl NamespaceChoice {
     /// The namespace. `None`: that of the user or the listener, or an optional one that is not decided yet.
     pub fn name(&self) -> Option<&NamespaceName> {
         self.decided.get()?.as_ref()
+    }
+
+    /// The origin of an optional namespace, for the error that it does not exist. Empty for any other.
+    pub fn origin_hint(&self) -> &'static str {
+        match self.optional {
+            Some(_) => {
+                "; the name is from OTTLA_NAMESPACE, or from a profile that was made with it"
+            }
+            None => "",
+        }
     }
 
     /// Whether [`Self::decide`] is due. A command calls it before its first request about topics, groups or users.

@@ -209,6 +209,9 @@ async fn the_variable_is_ignored_until_the_cluster_has_a_namespace() -> Result<(
         .await?;
     site.says("OTTLA_NAMESPACE=Red ottla topic describe outer --storage", 2, "OTTLA_NAMESPACE=Red")
         .await?;
+    site.run("ottla namespace delete red --yes", 0).await?;
+    let of_tenant = "OTTLA_NAMESPACE=red ottla topic delete outer --yes";
+    site.says(of_tenant, 4, "the name is from OTTLA_NAMESPACE").await?;
     site.lists("ottla topic list", &["outer"]).await?;
     scratch.done();
     Ok(())

@@ -6,11 +6,19 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_control_api::security::{NamespaceEntry, NamespaceStep, SecuritySnapshot};
+use ottla_format::command::DocumentRange;
+use ottla_format::feature_level::DOCUMENTS_FROM;
 
 use super::step_of;
+use crate::configs::topic::has_level;
 use crate::limits::NAMESPACE_DELETION_RESUMED_AFTER;
+use crate::service::documents::{DocumentCommitError, DocumentTransaction};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+
+/// The key of the document which says that the cluster has deleted a namespace.
+const DELETION_MARK: &str = "deleted namespace";
 
 impl Service {
     /// Deletes a namespace with all that it has. Needs ALTER on the cluster.
@@ -51,8 +59,31 @@ impl Service {
                 return Err(error);
             }
         }
+        Box::pin(self.mark_deletion(caller)).await?;
         self.change_one(caller, step_of(entry, NamespaceStep::Forget)).await?;
         Ok(())
+    }
+
+    /// Without the mark, a script with the name of the last namespace in `OTTLA_NAMESPACE` would work in `default`.
+    async fn mark_deletion(&self, caller: &Caller) -> Result<(), ServiceError> {
+        let mut documents = self.documents(caller);
+        documents.write(DELETION_MARK.into(), Some(Bytes::from_static(&[1])));
+        documents.commit().await.map(drop).map_err(|error| match error {
+            DocumentCommitError::Failed(error) => error,
+            DocumentCommitError::Refused(_) => ServiceError::fixed(
+                Kind::PolicyViolation,
+                "the cluster's documents are full: delete unused schemas, cuts or sources, and repeat this",
+            ),
+        })
+    }
+
+    pub(super) async fn has_deleted_namespace(&self) -> Result<bool, ServiceError> {
+        let mut documents = DocumentTransaction::of_job(&*self.context.control, self.random());
+        if !has_level(&self.context, DOCUMENTS_FROM).await? {
+            return Ok(false);
+        }
+        let found = documents.read(vec![DocumentRange::Key(DELETION_MARK.into())]).await?;
+        Ok(found.iter().any(|entries| !entries.is_empty()))
     }
 
     /// The background work of deletions. It ends with the watch of the security tables.

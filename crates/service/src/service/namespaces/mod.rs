@@ -181,9 +181,10 @@ impl Service {
         Err(ServiceError::new(Kind::PolicyViolation, message))
     }
 
-    /// Whether the cluster has a namespace besides `default`, by the leader's tables. Needs no right.
-    pub async fn has_namespaces(&self) -> Result<bool, ServiceError> {
-        Ok(self.security.store.current().await?.has_named_namespaces())
+    /// Whether the cluster has a namespace besides `default`, or has deleted one. Needs no right.
+    pub async fn has_had_namespaces(&self) -> Result<bool, ServiceError> {
+        let tables = self.security.store.current().await?;
+        Ok(tables.has_named_namespaces() || Box::pin(self.has_deleted_namespace()).await?)
     }
 
     /// The caller as it acts within a namespace, with all rights there. Any other than its own needs ALTER on the
