@@ -161,7 +161,7 @@ async fn a_root_of_version_1_signs_once_a_setting_names_it() -> Result<()> {
     let path = |name: &str| folder.join(name).display().to_string();
     let list_topics = async |client: &str, flags: &str| {
         let mut shell = script::shell(&format!(
-            "ottla topic list -b 127.0.0.1:{port} --tls-ca root.crt --tls-cert {client}.crt \
+            "ottla topic list -b 127.0.0.1:{port} --tls-cert {client}.crt \
              --tls-key {client}.key {flags}"
         ))?;
         shell.current_dir(folder);
@@ -174,7 +174,7 @@ async fn a_root_of_version_1_signs_once_a_setting_names_it() -> Result<()> {
         .env("OTTLA__TLS__CA_FILE", &path("ca.crt"))
         .env("OTTLA__TLS__CLIENT_AUTH", "required");
     node.start().await?;
-    let refused = String::from_utf8(list_topics("ann", "").await?.stderr)?;
+    let refused = String::from_utf8(list_topics("ann", "--tls-ca root.crt").await?.stderr)?;
     ensure!(refused.contains("version 1") && refused.contains("--tls-v1-ca"), "{refused}");
     ensure!(!list_topics("ann", "--tls-v1-ca root.crt").await?.status.success());
     node.stop().await?;
@@ -186,8 +186,10 @@ async fn a_root_of_version_1_signs_once_a_setting_names_it() -> Result<()> {
     node.set_env("OTTLA__TLS__V1_CA_FILE", &path("root.crt"));
     node.start().await?;
     for (client, is_trusted) in [("ann", true), ("pinned", true), ("forged", false)] {
-        let listed = list_topics(client, "--tls-v1-ca root.crt").await?;
-        ensure!(listed.status.success() == is_trusted, "{client}: {listed:?}");
+        for flags in ["--tls-v1-ca root.crt", "--tls-ca root.crt --tls-v1-ca root.crt"] {
+            let listed = list_topics(client, flags).await?;
+            ensure!(listed.status.success() == is_trusted, "{client}: {listed:?}");
+        }
     }
     node.succeed("cluster status").await?;
     node.stop().await?;

@@ -85,8 +85,15 @@ client_properties! {
 
 impl ClientProperty {
     /// The keys that give certificates.
-    pub const TLS: [Self; 5] =
-        [Self::Trust, Self::TrustPem, Self::KeyStore, Self::Certificate, Self::CertificatePem];
+    pub const TLS: [Self; 7] = [
+        Self::Trust,
+        Self::TrustPem,
+        Self::V1Roots,
+        Self::V1RootsPem,
+        Self::KeyStore,
+        Self::Certificate,
+        Self::CertificatePem,
+    ];
 
     /// The key of an option in `sasl.jaas.config`.
     pub fn of_login_option(name: &str) -> Option<Self> {

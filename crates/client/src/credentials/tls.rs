@@ -82,6 +82,10 @@ pub(super) fn certificates_of(options: &ClientOptions) -> Result<TlsPem, Failure
         file_or_value(options, [ClientProperty::Trust, ClientProperty::TrustPem], trust)?;
     pem.v1_roots =
         file_or_value(options, [ClientProperty::V1Roots, ClientProperty::V1RootsPem], trust)?;
+    // A root that the user names as an authority is trusted, too.
+    if let Some(roots) = &pem.v1_roots {
+        pem.authorities.get_or_insert_default().extend([b"\n", &roots[..]].concat());
+    }
     Ok(pem)
 }
 

@@ -101,7 +101,8 @@ pub(crate) fn lockouts(options: &NodeOptions, config: &Config) -> Vec<String> {
         (
             is_distrusted,
             "nodes and commands will refuse this node's certificate, because its CA file does not \
-             trust it; add its authority to tls.ca_file, or set rpc.ca_file",
+             trust it; add its authority to tls.ca_file, or set rpc.ca_file; an authority of X.509 \
+             version 1 must also be in tls.v1_ca_file",
         ),
         (
             !has_operator && is_closed,
