@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
     OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
-use ottla_model::{HostPort, counted, printable, shell_word};
+use ottla_model::{HostPort, NamespaceName, counted, printable, shell_word};
 use serde::Serialize;
 
 use crate::cluster::{ClusterClient, broker_addresses, is_transient, refusal};
@@ -111,6 +111,10 @@ pub fn missing_group(group: &str) -> Failure {
 pub fn group_refusal(group: &str, code: i16) -> Failure {
     match code {
         UNKNOWN_GROUP => missing_group(group),
+        _ if code == ResponseError::InvalidGroupId.code() && NamespaceName::is_reserved(group) => {
+            let remedy = "the name is reserved; if an earlier release has stored it, run `ottla cluster upgrade finalize`";
+            refusal(format_args!("group {group}"), code, Some(remedy))
+        }
         _ => refusal(format_args!("group {group}"), code, None),
     }
 }

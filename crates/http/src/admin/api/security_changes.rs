@@ -190,6 +190,13 @@ pub(super) struct StoredRule {
     warning: Option<String>,
 }
 
+impl StoredRule {
+    /// From the line that a command would print.
+    fn with(line: Option<String>) -> Self {
+        Self { warning: line.map(|line| line.trim_start_matches("warning: ").to_owned()) }
+    }
+}
+
 pub(super) async fn create_acl(call: &ApiCall, words: AclWords) -> ApiResult<StoredRule> {
     let (service, caller) = call.caller()?;
     let acl = words.binding()?;
@@ -198,7 +205,7 @@ pub(super) async fn create_acl(call: &ApiCall, words: AclWords) -> ApiResult<Sto
     }
     let warning = acl_warning(&acl);
     only(service.create_acls(&caller, vec![Ok(acl)]).await?)?;
-    Ok(StoredRule { warning })
+    Ok(StoredRule::with(warning))
 }
 
 pub(super) async fn delete_acl(call: &ApiCall, words: AclWords) -> ApiResult<NoFields> {
@@ -243,5 +250,5 @@ pub(super) async fn alter_quota(call: &ApiCall, edit: QuotaEdit) -> ApiResult<St
         }
     }
     only(editor.alter(vec![Ok(QuotaAlteration { entity, values: [(kind, value)].into() })]).await)?;
-    Ok(StoredRule { warning: value.and_then(|_| entity_warning(&edit.parts)) })
+    Ok(StoredRule::with(value.and_then(|_| entity_warning(&edit.parts))))
 }
