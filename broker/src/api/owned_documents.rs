@@ -1,7 +1,8 @@
 //! OwnedDocuments (key 10000), version 0: Ottla's private API for the documents of a transactional id.
 //!
 //! Its scope is the caller's namespace. A change needs WRITE on the transactional id and READ on each held topic. A read,
-//! a list and a wait for the archive need DESCRIBE on the id. A deletion is audited.
+//! a list and a wait for the archive need DESCRIBE on the id. A deletion is audited. The documents of a pipeline are
+//! read-only.
 //!
 //! A late request is refused as one of EndTxn is. ApiVersions lists the API only for Ottla's library.
 //!
@@ -52,7 +53,7 @@ async fn answer(
         }
         OwnedCall::Change { id, nonce, producer, change } => {
             let attempt = OwnedAttempt { id: &id, nonce, producer };
-            service.attempt_owned(caller, attempt, &change).await.map(OwnedAnswer::Changed)
+            service.attempt_for_client(caller, attempt, &change).await.map(OwnedAnswer::Changed)
         }
         OwnedCall::AwaitArchive { id, version } => {
             service.await_owned_archive(caller, &id, version).await.map(OwnedAnswer::Archived)

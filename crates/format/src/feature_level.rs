@@ -135,6 +135,12 @@ pub const EVEN_LEADERS_FROM: FeatureLevel = FeatureLevel(15);
 /// The raise to this level escapes the reserved names that releases without namespaces have stored.
 pub const ESCAPED_NAMES_FROM: FeatureLevel = FeatureLevel(16);
 
+/// From this level on, the documents of a pipeline name the user that has stored its definition.
+pub const PIPELINE_OWNERS_FROM: FeatureLevel = FeatureLevel(16);
+
+/// From this level on, every broker cancels a forwarded request when its client has given it up.
+pub const FORWARDS_CANCELLED_FROM: FeatureLevel = FeatureLevel(16);
+
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.
 pub fn of_version(levels: &[FeatureLevel], version: u8) -> Option<FeatureLevel> {

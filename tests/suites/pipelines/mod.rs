@@ -2,6 +2,7 @@
 
 mod changes;
 mod guards;
+mod layers;
 mod rules;
 mod tenants;
 mod timeouts;

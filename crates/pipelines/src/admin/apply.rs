@@ -1,10 +1,15 @@
 //! The creation and the update of a pipeline: its topics, then its documents, then its job. A repetition completes one
 //! that was interrupted.
+//!
+//! A definition and the name of its owner change in one command. The job has the owner's identity, and changes in
+//! others. An engine runs only while both name the same user, so no interruption or race lends a user's rights to the
+//! definition of another.
 
 use ottla_control_api::JobStatus;
 use ottla_env::compiled_once;
 use ottla_format::command::WorkOwner;
-use ottla_model::{AclOperation, ResourceType};
+use ottla_format::feature_level::PIPELINE_OWNERS_FROM;
+use ottla_model::{AclOperation, Principal, ResourceType};
 use ottla_service::owned::{OwnedChange, OwnedHold, OwnedOutcome, OwnedVersion};
 use ottla_service::{Caller, OwnedJobChange, ServiceErrorKind};
 
@@ -14,11 +19,11 @@ use crate::definition::{PipelineDefinition, PipelineStart};
 use crate::engine::CLIENT_ID;
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::limits::{STAGE_NAMES_MAX, VERSIONS_MAX};
-use crate::log::{PipelineAccess, check_no_loop, check_output};
+use crate::log::{PipelineAccess, PipelineWriter, check_no_loop, check_output};
 use crate::names::PIPELINE_KIND;
 use crate::reports::{AppliedPipeline, PipelineChange};
 use crate::stored::{
-    self, PROGRESS_KEY, PipelineDocuments, PipelineProgress, TopicPositions, WRITER_KEY,
+    self, OWNER_KEY, PROGRESS_KEY, PipelineDocuments, PipelineProgress, TopicPositions, WRITER_KEY,
     version_key,
 };
 
@@ -40,6 +45,9 @@ impl Pipelines {
         let present = PipelineDocuments::decode(&access.read_owned("").await?)?;
         let job = self.service.owned_job(caller, PIPELINE_KIND, &id).await?;
         let owner = job.as_ref().and_then(|job| job.entry.definition.owner.as_ref());
+        let owner = owner.filter(|owner| {
+            present.as_ref().is_none_or(|known| known.may_run_as(&owner.principal))
+        });
         let has_owner = owner.is_some_and(|owner| can_run(access, owner, definition));
         let missing = topics::missing(access, definition, present.as_ref()).await?;
         let planned = match &present {
@@ -77,13 +85,13 @@ impl Pipelines {
         }
         Box::pin(topics::prepare(access, definition, &missing)).await?;
         let is_own = has_owner && owner.is_some_and(|owner| owner.principal == caller.principal);
-        // First, so that the new version never runs with the rights of another user.
-        if !is_own {
-            Box::pin(become_owner(access, job.as_ref())).await?;
+        if is_own && planned.change != PipelineChange::Updated {
+            return Ok(planned);
         }
-        match planned.change {
-            PipelineChange::Updated => Box::pin(update(access, definition)).await,
-            _ => Ok(planned),
+        let (mut writer, documents) = take_over(access).await?;
+        match Box::pin(update(access, &mut writer, &documents, definition, is_own)).await {
+            Ok(version) => Ok(AppliedPipeline { version, ..planned }),
+            Err(error) => Err(give_up(writer, error).await),
         }
     }
 }
@@ -219,6 +227,7 @@ async fn create(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> 
         .holding(vec![hold])
         .put(PROGRESS_KEY, stored::encode(&progress))
         .put(&version_key(progress.version), definition.encode());
+    let change = with_owner(access, change, &access.caller.principal);
     let id = access.names.transactional_id();
     match access.service.change_owned(access.caller, &id, &change).await? {
         OwnedOutcome::Applied(_) => Ok(()),
@@ -228,42 +237,61 @@ async fn create(access: PipelineAccess<'_>, definition: &PipelineDefinition) -> 
     }
 }
 
+/// Makes the caller the owner, and a changed definition the next version. Returns the present version.
+///
+/// `was_own`: the job was the caller's before the takeover, and can run the definition.
 async fn update(
     access: PipelineAccess<'_>,
+    writer: &mut PipelineWriter<'_>,
+    documents: &PipelineDocuments,
     definition: &PipelineDefinition,
-) -> PipelineResult<AppliedPipeline> {
-    let (mut writer, documents) = take_over(access).await?;
-    let progress = match updated(&documents, definition) {
-        Ok(progress) => progress,
-        Err(error) => return Err(give_up(writer, error).await),
-    };
-    let mut change = writer
-        .next_change()
-        .remove(WRITER_KEY)
-        .put(PROGRESS_KEY, stored::encode(&progress))
-        .put(&version_key(progress.version), definition.encode());
-    for unused in
-        documents.versions.keys().filter(|version| !progress.versions.contains_key(version))
-    {
-        change = change.remove(&version_key(*unused));
-    }
-    match writer.change(change).await {
-        Ok(()) => {
-            Ok(AppliedPipeline { change: PipelineChange::Updated, version: progress.version })
+    was_own: bool,
+) -> PipelineResult<u32> {
+    let is_changed = documents.present().definition != *definition;
+    let progress = is_changed.then(|| updated(documents, definition)).transpose()?;
+    let id = access.names.transactional_id();
+    let job = access.service.owned_job(access.caller, PIPELINE_KIND, &id).await?;
+    let former = job.as_ref().and_then(|job| job.entry.definition.owner.as_ref());
+    let former = former.map(|owner| &owner.principal);
+    if !was_own || former != Some(&access.caller.principal) {
+        if documents.owner.is_none() {
+            // Otherwise an interruption would leave the former owner's definition with the caller's job.
+            let former = former.cloned().unwrap_or_else(Principal::anonymous);
+            writer.change(with_owner(access, writer.next_change(), &former)).await?;
         }
-        Err(error) => Err(give_up(writer, error).await),
+        replace_job(access, job.as_ref()).await?;
+    }
+    let change = writer.next_change().remove(WRITER_KEY);
+    let mut change = with_owner(access, change, &access.caller.principal);
+    if let Some(progress) = &progress {
+        change = change
+            .put(PROGRESS_KEY, stored::encode(progress))
+            .put(&version_key(progress.version), definition.encode());
+        let versions = documents.versions.keys();
+        for unused in versions.filter(|version| !progress.versions.contains_key(version)) {
+            change = change.remove(&version_key(*unused));
+        }
+    }
+    writer.change(change).await?;
+    Ok(progress.as_ref().unwrap_or(&documents.progress).version)
+}
+
+/// Names the owner in a change. A broker of an earlier release would replace a job and leave that name.
+fn with_owner(access: PipelineAccess<'_>, change: OwnedChange, owner: &Principal) -> OwnedChange {
+    // A document that exists must stay right, also at a broker that has not yet seen the level.
+    match access.service.feature_level() >= PIPELINE_OWNERS_FROM {
+        true => change.put(OWNER_KEY, stored::encode(owner)),
+        false => change.remove(OWNER_KEY),
     }
 }
 
 /// Replaces the job, whose owner cannot change. A paused pipeline stays so.
-async fn become_owner(access: PipelineAccess<'_>, job: Option<&JobStatus>) -> PipelineResult<()> {
-    // The new engine waits for this writer, so it commits nothing before a pause.
-    let (mut writer, _) = take_over(access).await?;
+///
+/// The new engine waits for the caller's takeover to end, so it commits nothing before a pause.
+async fn replace_job(access: PipelineAccess<'_>, job: Option<&JobStatus>) -> PipelineResult<()> {
     let pause = job.filter(|job| job.entry.is_paused).map(|_| OwnedJobChange::SetPaused(true));
     for change in [OwnedJobChange::Delete, OwnedJobChange::Create].into_iter().chain(pause) {
-        if let Err(error) = change_job(access, change).await {
-            return Err(give_up(writer, error).await);
-        }
+        change_job(access, change).await?;
     }
-    writer.change(writer.next_change().remove(WRITER_KEY)).await
+    Ok(())
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
-use ottla_model::NamespaceName;
+use ottla_model::{NamespaceName, Principal};
 use ottla_service::Service;
 
 use self::layout::EngineLayout;
@@ -108,7 +108,7 @@ impl Job for PipelineJob {
             .caller_for(owner, CLIENT_ID)
             .map_err(|error| JobError::BadInput(error.to_string()))?;
         let access = PipelineAccess { service: &service, caller: &caller, names };
-        match Box::pin(work(access, run, &mut self.lasting)).await {
+        match Box::pin(work(access, &owner.principal, run, &mut self.lasting)).await {
             Ok(()) => Ok(JobStep::Idle),
             // The runner asks for the lease before the next step, so a replaced engine does not fence its successor.
             Err(error) if error.is_fenced() => {
@@ -133,6 +133,7 @@ impl Job for PipelineJob {
 /// One session.
 async fn work(
     access: PipelineAccess<'_>,
+    owner: &Principal,
     run: &mut JobRun,
     lasting: &mut LastingParts,
 ) -> PipelineResult<()> {
@@ -145,6 +146,11 @@ async fn work(
     // A pause ends the lease and then fences the writer. It may have done both just before this takeover.
     if !run.acquire(run.job()).await.is_ok_and(|answer| answer.lease().is_some()) {
         return Ok(());
+    }
+    if !documents.may_run_as(owner) {
+        return Err(PipelineError::conflict(
+            "a change of its owner was interrupted: apply the pipeline again",
+        ));
     }
     lasting.fences.note_start(&documents.progress);
     // First, because its error has another remedy than those of the other topics.

@@ -83,7 +83,8 @@ impl<'a> PipelineWriter<'a> {
         if administrator_of(&owned).is_some_and(|nonce| Some(nonce) != awaited) {
             return Err(PipelineError::fenced());
         }
-        let channel = service.open_channel(caller);
+        let mut channel = service.open_channel(caller);
+        channel.writes_pipeline = true;
         let mut writer = Self { access, id, channel, producer, version: owned.version };
         writer.change(writer.next_change().put(WRITER_KEY, stored::encode(&mark))).await?;
         Ok(Some((writer, documents)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::PartitionBounds;
 use ottla_format::wire_value::{wire_enum, wire_struct};
-use ottla_model::TopicId;
+use ottla_model::{Principal, TopicId};
 use ottla_service::owned::OwnedDocuments;
 
 use super::decode;
@@ -16,6 +16,7 @@ use crate::reports::{PipelineCounts, PipelineNotice};
 
 pub(crate) const PROGRESS_KEY: &str = "progress";
 pub(crate) const WRITER_KEY: &str = "writer";
+pub(crate) const OWNER_KEY: &str = "owner";
 
 pub(crate) fn version_key(version: u32) -> String {
     format!("version/{version}")
@@ -209,6 +210,8 @@ impl PipelineVersion {
 pub(crate) struct PipelineDocuments {
     pub progress: PipelineProgress,
     pub versions: BTreeMap<u32, Arc<PipelineVersion>>,
+    /// The user that has applied the present version. `None` for a pipeline that an earlier release has applied.
+    pub owner: Option<Principal>,
 }
 
 impl PipelineDocuments {
@@ -232,7 +235,13 @@ impl PipelineDocuments {
             })?;
             versions.insert(*number, Arc::new(PipelineVersion::new(definition, &progress)?));
         }
-        Ok(Some(Self { progress, versions }))
+        let owner = owned.get(OWNER_KEY).map(|owner| decode(owner, "owner")).transpose()?;
+        Ok(Some(Self { progress, versions, owner }))
+    }
+
+    /// Whether an engine may run these definitions with the rights of this user.
+    pub fn may_run_as(&self, user: &Principal) -> bool {
+        self.owner.as_ref().is_none_or(|owner| owner == user)
     }
 
     /// The version of new instances.

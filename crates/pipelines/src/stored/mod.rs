@@ -17,7 +17,7 @@ use ottla_format::codec::ByteReader;
 use ottla_format::wire_value::WireValue;
 
 pub(crate) use self::documents::{
-    PROGRESS_KEY, PipelineDocuments, PipelineProgress, PipelineVersion, StageProgress,
+    OWNER_KEY, PROGRESS_KEY, PipelineDocuments, PipelineProgress, PipelineVersion, StageProgress,
     TopicPositions, WRITER_KEY, WriterMark, version_key,
 };
 pub(crate) use self::instance::{InstanceId, InstanceRecord, StagePhase, StageRun, TaskPlace};

@@ -203,7 +203,7 @@ impl RecordProducer {
         self.is_spoiled = true;
         let deadline = Instant::now() + RETRY_TIME;
         let committed = loop {
-            match self.service.attempt_owned(&self.caller, attempt, change).await {
+            match self.service.attempt_for_client(&self.caller, attempt, change).await {
                 Err(error) if is_transient(error.kind) && Instant::now() < deadline => {
                     ottla_env::delay(RETRY_PAUSE).await;
                 }

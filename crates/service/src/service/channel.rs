@@ -42,6 +42,8 @@ pub struct ClientChannel {
     pub(super) share_sessions: OwnedSessions,
     /// Whether the broker itself writes. It has bounded its batches, and never skips their sequences.
     pub(super) is_own: bool,
+    /// Whether it is the writer of a pipeline, which alone may write a state topic.
+    pub writes_pipeline: bool,
 }
 
 /// The facts about a connection's producer that a stopping broker needs (`connection::farewell`).
@@ -102,6 +104,7 @@ impl Service {
             producer: ProducerHabits::default(),
             share_sessions: OwnedSessions::default(),
             is_own: false,
+            writes_pipeline: false,
             traffic: TrafficMeter::new(Arc::clone(&self.traffic), caller),
         }
     }

@@ -84,6 +84,7 @@ mod own_records;
 mod owned;
 mod owned_jobs;
 mod owners;
+mod pipeline_guards;
 mod produce;
 mod quotas;
 pub mod repeated;

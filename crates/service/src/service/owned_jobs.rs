@@ -3,10 +3,7 @@
 //! Such a job has the stored name of its id. So it belongs to a namespace and ends with it, and the rights on the id
 //! are those on the job: DESCRIBE to see it, and WRITE to change it.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{JobStatus, JobSummary, TypedCalls as _, commands, queries};
 use ottla_format::command::{JobChange, JobDefinition};
 use ottla_model::{AclOperation, JobId, NamespaceName, ResourceType};
@@ -111,27 +108,6 @@ impl Service {
         audit.finish(&result);
         self.confirm_deletions(vec![&mut result], None).await;
         result.map(drop)
-    }
-
-    /// Refuses a `cleanup.policy` that would delete the instances of a pipeline. A hold cannot keep them, because it
-    /// would also stop their key compaction. `ottla_pipelines`, which is above this crate, defines the names.
-    pub(super) async fn check_pipeline_state(
-        &self,
-        topic: &TopicInfo,
-        after: &BTreeMap<String, String>,
-    ) -> Result<(), ServiceError> {
-        const POLICY: &str = "cleanup.policy";
-        let Some(pipeline) = topic.name.as_str().strip_suffix(".state") else { return Ok(()) };
-        let policy = after.get(POLICY);
-        if policy == topic.configs.get(POLICY)
-            || policy.is_some_and(|policy| policy.trim() == "compact")
-            || find(&self.stored_jobs().await?, "pipeline", &format!("{pipeline}.engine")).is_none()
-        {
-            return Ok(());
-        }
-        let message = "the topic has the instances of a pipeline, so its cleanup.policy must stay compact; \
-                       see `ottla pipeline discard` and `ottla pipeline delete`";
-        Err(ServiceError::fixed(Kind::PolicyViolation, message))
     }
 
     /// Deletes the jobs of a namespace. It can be repeated.

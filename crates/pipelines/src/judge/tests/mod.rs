@@ -59,7 +59,7 @@ impl Court {
         let mut progress = PipelineProgress::new(TopicId(1), TopicPositions::new(TopicId(2)));
         progress.add_version(&definition);
         let versions = [(1, Arc::new(PipelineVersion::new(definition, &progress).unwrap()))].into();
-        let committed = PipelineDocuments { progress, versions };
+        let committed = PipelineDocuments { progress, versions, owner: None };
         let judge =
             PipelineJudge::new(committed.clone(), targets_of(&committed), BTreeMap::new(), 0);
         Self { judge, committed, logs: BTreeMap::new(), tasks: Vec::new(), sources: 0, restarts: 0 }

@@ -60,6 +60,21 @@ impl Service {
         Ok(self.attempt_owned(caller, attempt, change).await?.and_then(OwnedCommit::of))
     }
 
+    /// Either of the two with a client's own bytes. It cannot reach the documents of a pipeline.
+    pub async fn attempt_for_client(
+        &self,
+        caller: &Caller,
+        attempt: OwnedAttempt<'_>,
+        change: &OwnedChange,
+    ) -> Result<Option<OwnedReceipt>, ServiceError> {
+        let id = owner_id(self.access(caller).quiet(), AclOperation::Write, attempt.id);
+        // The next call reports and audits a denial.
+        if let Ok(id) = id {
+            self.check_client_change(&id, change).await?;
+        }
+        self.attempt_owned(caller, attempt, change).await
+    }
+
     /// Either of the two, for a sender that repeats it after a time-out.
     #[compiled_once]
     pub async fn attempt_owned(
@@ -106,12 +121,19 @@ impl Service {
     }
 
     /// Removes all documents and holds of a transactional id. Needs WRITE on it, or ALTER on the namespace.
+    /// Those of a pipeline need the latter.
     #[compiled_once]
     pub async fn delete_owned(&self, caller: &Caller, id: &str) -> Result<(), ServiceError> {
         let access = self.access(caller);
         let stored = owner_id(or_administrator(access), AclOperation::Write, id)?;
         let audit = access.audit("DeleteOwnedDocuments", ResourceType::TransactionalId, id);
-        let mut deleted = self.clear_owner(caller, &stored).await;
+        let deletion = async {
+            if access.quiet().namespace(AclOperation::Alter).is_err() {
+                self.check_is_no_pipeline(&stored).await?;
+            }
+            self.clear_owner(caller, &stored).await
+        };
+        let mut deleted = deletion.await;
         audit.finish(&deleted);
         self.confirm_deletions(vec![&mut deleted], None).await;
         deleted

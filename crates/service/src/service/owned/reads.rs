@@ -160,6 +160,17 @@ impl Service {
         Ok(self.read_with_head(OwnerKeys(id.as_str()), None).await?.version)
     }
 
+    /// The kind of an id's documents; empty without any.
+    pub(in crate::service) async fn owned_kind(
+        &self,
+        id: &TransactionalId,
+    ) -> Result<Arc<str>, ServiceError> {
+        if !has_level(&self.context, DOCUMENTS_FROM).await? {
+            return Ok("".into());
+        }
+        Ok(self.read_with_head(OwnerKeys(id.as_str()), None).await?.kind)
+    }
+
     /// The topics on which an id has a hold.
     pub(super) async fn held_topics(
         &self,

@@ -19,6 +19,7 @@ use crate::routing::libraries::FollowedRefusals;
 use crate::routing::route::LeaderHint;
 use crate::service::access::AnyTopicMemo;
 use crate::service::mirrors::refused_by_mirror;
+use crate::service::pipeline_guards::may_be_pipeline_state;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, check_changeable, partition_of};
 use crate::service::{Caller, ClientTopic, PartitionsOf, Service, TopicKey};
@@ -71,8 +72,26 @@ struct ReceivedPartition {
     class: WriteClass,
     batch: ReceivedBatch,
     transaction: Option<BatchTransaction>,
-    /// The topic, if its records are checked against schemas.
+    later: LaterChecks,
+}
+
+/// The checks of a topic's batches that have to wait for something. Each has the topic if it applies.
+struct LaterChecks {
+    /// The records are checked against schemas.
     validated: Option<ClientTopic>,
+    /// The name is that of a pipeline's state, and the request is a client's.
+    guarded: Option<ClientTopic>,
+}
+
+impl LaterChecks {
+    fn of(topic: &ClientTopic, settings: &TopicSettings, terms: &BatchTerms<'_>) -> Self {
+        let validates = settings.schema_validation != SchemaValidation::None && !terms.is_own;
+        let is_guarded = !terms.writes_pipeline && may_be_pipeline_state(topic.stored_name());
+        Self {
+            validated: validates.then(|| topic.clone()),
+            guarded: is_guarded.then(|| topic.clone()),
+        }
+    }
 }
 
 /// The partitions of a topic whose batch headers were checked.
@@ -85,6 +104,8 @@ pub(super) struct BatchTerms<'a> {
     pub allows_zstd: bool,
     /// Whether `max.message.bytes` and `ottla.schema.validation` do not apply.
     pub is_own: bool,
+    /// Whether it may write the state topic of a pipeline.
+    pub writes_pipeline: bool,
     /// The partitions that are refused because they have moved.
     pub departures: Option<&'a Departures>,
     /// The result of [`check_transaction`].
@@ -148,7 +169,14 @@ pub(super) async fn check_batches(
     terms: BatchTerms<'_>,
 ) -> Vec<CheckedTopic> {
     let context = &service.context;
-    let received = check_headers(service, caller, topics, terms);
+    let mut received = check_headers(service, caller, topics, terms);
+    for (_, partitions) in &mut received {
+        let first = partitions.iter().find_map(|(_, received)| received.as_ref().ok());
+        let Some(topic) = first.and_then(|first| first.later.guarded.clone()) else { continue };
+        if let Err(refusal) = Box::pin(check_is_no_pipeline_state(service, &topic)).await {
+            partitions.iter_mut().for_each(|(_, received)| *received = Err(refusal.clone().into()));
+        }
+    }
     let unchecked = unchecked_batches(&received, context.clock.now());
     let client = caller.key();
     let are_compressed = unchecked.iter().any(|one| one.batch.codec() != Compression::None);
@@ -187,11 +215,22 @@ pub(super) async fn check_batches(
     checked
 }
 
+async fn check_is_no_pipeline_state(
+    service: &Service,
+    topic: &ClientTopic,
+) -> Result<(), ServiceError> {
+    if !service.is_pipeline_state(topic.stored_name()).await.map_err(|_| Kind::NotStored)? {
+        return Ok(());
+    }
+    let message = "only its pipeline writes this topic; see `ottla pipeline retry` and `discard`";
+    Err(ServiceError::fixed(Kind::InvalidTopic, message))
+}
+
 /// The topics that need schema validation, each with its position.
 fn validated_topics(received: &[ReceivedTopic]) -> Vec<(usize, ClientTopic)> {
     let validated = |(position, (_, partitions)): (usize, &ReceivedTopic)| {
         let first = partitions.iter().find_map(|(_, received)| received.as_ref().ok())?;
-        Some((position, first.validated.clone()?))
+        Some((position, first.later.validated.clone()?))
     };
     received.iter().enumerate().filter_map(validated).collect()
 }
@@ -284,12 +323,11 @@ fn check_headers(
                 false => None,
             };
             let class = inline.class_of(topic.name.as_str(), settings);
-            let validates = settings.schema_validation != SchemaValidation::None && !terms.is_own;
-            let validated = validates.then(|| topic.clone());
+            let later = LaterChecks::of(topic, settings, &terms);
             // As for the length of a batch, a dead letter may exceed the limit.
             let decompressed_bytes_max = settings.decompressed_bytes_max.filter(|_| !terms.is_own);
             let settings = TopicSettings { decompressed_bytes_max, ..*settings };
-            Ok(ReceivedPartition { partition, settings, class, batch, transaction, validated })
+            Ok(ReceivedPartition { partition, settings, class, batch, transaction, later })
         };
         let partitions = named.partitions.into_iter();
         let partitions = partitions.map(|(index, bytes)| (index, receive(index, bytes)));

@@ -200,6 +200,7 @@ impl Service {
             acks,
             allows_zstd,
             is_own,
+            writes_pipeline: channel.writes_pipeline,
             departures: departures.as_ref(),
             transaction,
         };
