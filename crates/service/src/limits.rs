@@ -266,6 +266,9 @@ pub const MATCH_BYTES_MAX: usize = 64 * 1024;
 /// Writers of owned documents whose rights on the held topics are known. With more, each is checked again.
 pub const CHECKED_HOLDERS_MAX: usize = 10_000;
 
+/// Their checks are repeated after this time, which is far below the time for which a hold keeps records.
+pub const CHECKED_HOLDERS_LIFE: Duration = Duration::from_secs(60);
+
 /// Clients whose pace is known, as in Kafka. With more, those that are silent for longest may push early.
 pub const METRICS_CLIENTS_MAX: usize = 16_384;
 

@@ -3,6 +3,7 @@
 mod apis;
 mod audit;
 mod groups;
+mod layers;
 mod neighbours;
 mod owned;
 mod records;

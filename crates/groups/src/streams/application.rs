@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
 
 use super::topology::{
-    ConfiguredTopology, StreamsTask, StreamsTopology, Subtopology, TopologyStatus,
+    ConfiguredTopology, InternalTopic, StreamsTask, StreamsTopology, Subtopology, TopologyStatus,
 };
 use crate::budget::Charge;
 use crate::topic_catalog::GroupTopics;
@@ -86,6 +86,12 @@ impl StreamsApplication {
     pub fn inputs_of(&self, task: &StreamsTask) -> impl Iterator<Item = &SubtopologyInput> {
         let topics = self.inputs.get(&task.subtopology).into_iter().flatten();
         topics.filter(|topic| task.partition < topic.partitions)
+    }
+
+    /// The topics behind a task's stores.
+    pub fn changelogs_of(&self, task: &StreamsTask) -> &[InternalTopic] {
+        let part = self.topology.subtopologies.iter().find(|part| part.id == task.subtopology);
+        part.map_or(&[], |part| &part.changelog_topics)
     }
 
     /// The task that reads a partition.

@@ -7,6 +7,7 @@ use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::fetched::batch_of_value;
 use tokio::time::{Instant, timeout};
 
+use super::{Access, AclOperation};
 use super::{
     Caller, FetchOptions, FetchOutcome, NewTopic, Service, ServiceError, ServiceErrorKind as Kind,
     TopicChangeOptions, TopicKey, WantedPartition,
@@ -100,4 +101,13 @@ impl Service {
         }
         Ok(())
     }
+}
+
+/// Only an operator creates the canary's topic. With other configs, it would report a fault of the whole cluster.
+pub(super) fn check_canary_creation(access: Access<'_>, name: &str) -> Result<(), ServiceError> {
+    if name != TOPIC || !access.scope().is_root() {
+        return Ok(());
+    }
+    let message = "only the cluster and its operators create the topic of the canary";
+    access.cluster(AclOperation::Alter).map_err(|_| ServiceError::fixed(Kind::TopicDenied, message))
 }

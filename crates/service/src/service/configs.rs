@@ -329,14 +329,20 @@ impl Service {
             Box::pin(self.check_pipeline_state(&topic, &after)).await?;
             self.check_topic_guarantees(resolver.access.caller(), &topic.configs, &after).await?;
             let TopicChange { changes, expected } = change;
-            if validate_only || changes.is_empty() {
+            let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
+            if replaces_assignment(&topic, &command) && !topic.assignment.is_empty() {
+                let message =
+                    "the topic has a replica assignment, whose change needs ALTER on the cluster";
+                let allowed = self.access(resolver.access.caller()).cluster(AclOperation::Alter);
+                allowed.map_err(|kind| ServiceError::fixed(kind, message))?;
+            }
+            if validate_only || command.changes.is_empty() {
                 return Ok(());
             }
             let entry = action.map_or_else(AuditEntry::disabled, |action| {
                 resolver.access.audit(action, ResourceType::Topic, name)
             });
-            let entry = with_changes(entry, &topic.configs, &changes);
-            let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
+            let entry = with_changes(entry, &topic.configs, &command.changes);
             let control = self.control_for(resolver.access.caller());
             let call = || control.change_configs(command.clone());
             let changed = retry(&context.random, Some(deadline), call).await;

@@ -79,7 +79,7 @@ impl Service {
         if let Some(stored) = letter_topic {
             let name = scope.shown(ResourceType::Topic, stored).ok_or(Kind::TopicDenied)?;
             resolver.refresh(true).await;
-            self.letter_topic(resolver, name)?;
+            self.check_skipped_validation(resolver, &self.letter_topic(resolver, name)?)?;
         }
         if validate_only || changes.is_empty() {
             return Ok(EditOutcome::Done);

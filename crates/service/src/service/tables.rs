@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::topic_configs::{TABLE_MODE, TableMode};
+use ottla_control_api::topic_configs::{TABLE_RETENTION, TABLE_SNAPSHOTS};
 use ottla_control_api::{TableRecord, table_lag};
 use ottla_env::compiled_once;
 use ottla_format::command::{DocumentRange, DocumentRefusal};
@@ -100,6 +101,30 @@ impl Service {
         };
         entry.finish(&dropped);
         dropped
+    }
+
+    /// A new topic continues the table of a deleted one, and its configs decide which rows expire. Such configs need the
+    /// right to drop that table.
+    pub(super) async fn check_table_expiry(
+        &self,
+        caller: &Caller,
+        name: &str,
+        configs: &BTreeMap<String, String>,
+    ) -> Result<(), ServiceError> {
+        let access = self.access(caller);
+        if !(configs.contains_key(TABLE_RETENTION) || configs.contains_key(TABLE_SNAPSHOTS))
+            || access.permits(AclOperation::Delete, ResourceType::Topic, name)
+            || access.permits(AclOperation::AlterConfigs, ResourceType::Topic, name)
+        {
+            return Ok(());
+        }
+        let stored = self.stored_table_name(caller, name)?;
+        if self.read_table(&mut self.documents(caller), &stored).await?.is_none() {
+            return Ok(());
+        }
+        let message = "a deleted topic of this name has left its table, whose rows these configs could \
+                       expire: this needs DELETE or ALTER_CONFIGS on the topic";
+        Err(ServiceError::fixed(Kind::TopicDenied, message))
     }
 
     fn stored_table_name(&self, caller: &Caller, name: &str) -> Result<TopicName, ServiceError> {

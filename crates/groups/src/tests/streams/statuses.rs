@@ -50,6 +50,16 @@ fn the_topology_changes_only_while_no_member_runs() {
 }
 
 #[test]
+fn a_member_creates_no_topics_for_the_topology_of_another() {
+    let mut group = TestMachine::for_streams();
+    let mut foreign = StreamsTopology { epoch: 1, ..topology() };
+    foreign.subtopologies[0].changelog_topics[0].name = "chosen".into();
+    let joined = group.beat(StreamsHeartbeat { topology: Some(foreign), ..joining("b") });
+    assert_eq!(joined.unwrap().missing_topics.len(), 1);
+    assert_eq!(group.beat(joining("a")).unwrap().missing_topics, []);
+}
+
+#[test]
 fn a_shutdown_request_lasts_until_the_last_member_has_left() {
     let mut group = TestMachine::with_two_members();
     group.leave_streams(StreamsLeave { requests_shutdown: true, ..leaving("a") });

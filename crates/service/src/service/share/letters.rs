@@ -12,6 +12,7 @@
 
 use futures_util::{StreamExt, stream};
 use ottla_control_api::names::{ClientTopic, NameScope};
+use ottla_control_api::topic_configs::SchemaValidation;
 use ottla_control_api::{DueLetters, ShareConfigs};
 use ottla_format::command::ShareOperation;
 use ottla_model::{GroupId, Offset, PartitionId, ResourceType};
@@ -63,6 +64,27 @@ impl Service {
             true => Err(refusal("is compacted, and would lose letters: set cleanup.policy=delete")),
             false => Ok(topic),
         }
+    }
+
+    /// Dead letters are not checked against schemas. So a topic that checks records takes them only with the consent of a
+    /// user who could turn that check off.
+    pub(in crate::service) fn check_skipped_validation(
+        &self,
+        resolver: Resolver<'_>,
+        topic: &ClientTopic,
+    ) -> Result<(), ServiceError> {
+        let name = topic.name.as_str();
+        if self.context.cluster.of_topic(topic).schema_validation == SchemaValidation::None
+            || topic.configs.contains_key(ShareConfigs::TOPIC_TAKES_LETTERS)
+            || resolver.permits(AclOperation::AlterConfigs, name)
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "The dead-letter topic {name:?} validates records, and letters skip that check: this needs ALTER_CONFIGS \
+             on the topic, or errors.deadletterqueue.group.enable=true in it."
+        );
+        Err(ServiceError::new(Kind::InvalidConfig, message))
     }
 
     /// Never returns.

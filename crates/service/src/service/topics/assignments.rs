@@ -10,14 +10,15 @@
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{OpError, TopicCommands as _, retry};
+use ottla_control_api::{OpError, TopicCommands as _};
 use ottla_env::compiled_once;
 use ottla_format::command::{AssignRefusal, AssignReplicas, ReplicaAssignment};
 use ottla_format::limits::CONFIG_VALUE_BYTES_MAX;
 use ottla_model::{BrokerId, ResourceType, TopicId};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::configs::topic::{ASSIGNMENTS_FROM, TopicChange, has_level};
+use crate::late_requests::deadlines::{retry, timeout_at};
 use crate::limits;
 use crate::routing::placement::assignment::{ChosenReplicas, config_text};
 use crate::routing::placement::{Placement, RankedBrokers};
@@ -185,14 +186,11 @@ impl Service {
         let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
         let control = self.control_for(caller);
         let call = || control.assign_replicas(command.clone());
-        let index =
-            retry(&context.random, Some(deadline), call).await.map_err(|error| match error {
-                OpError::Refused(AssignRefusal::UnknownTopic) => Kind::UnknownTopic.into(),
-                OpError::Refused(other) => {
-                    ServiceError::new(Kind::PolicyViolation, other.to_string())
-                }
-                OpError::Call(error) => ServiceError::from(error),
-            })?;
+        let index = retry(&context.random, deadline, call).await.map_err(|error| match error {
+            OpError::Refused(AssignRefusal::UnknownTopic) => Kind::UnknownTopic.into(),
+            OpError::Refused(other) => ServiceError::new(Kind::PolicyViolation, other.to_string()),
+            OpError::Call(error) => ServiceError::from(error),
+        })?;
         match timeout_at(deadline, context.view.reached(index)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(Kind::TimedOut.into()),

@@ -25,6 +25,7 @@ use crate::late_requests::FencedControl;
 use crate::limits;
 use crate::routing::placement::Placement;
 use crate::routing::placement::assignment::config_text;
+use crate::service::canary::check_canary_creation;
 use crate::service::cluster_topics::check_not_reserved;
 use crate::service::resolver::Resolver;
 use crate::service::{AclOperation, Caller, Service, TopicKey, is_internal};
@@ -118,6 +119,8 @@ impl Service {
         topic_configs::check_together(&configs).map_err(refuse)?;
         check_level(context, &configs).await?;
         self.check_topic_guarantees(caller, &Default::default(), &configs).await?;
+        Box::pin(self.check_table_expiry(caller, topic.name, &configs)).await?;
+        check_canary_creation(resolver.access, topic.name)?;
         let listed = placement.replicas().list_length(replication_factor.unsigned_abs().into());
         let listed = i16::try_from(listed).unwrap_or(i16::MAX);
         let is_described = resolver.permits(AclOperation::DescribeConfigs, topic.name);
