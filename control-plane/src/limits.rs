@@ -165,7 +165,7 @@ pub const HOUSEKEEPING_STEP: std::time::Duration = std::time::Duration::from_mil
 /// granted anew, and the pause does not count as time.
 pub const HOUSEKEEPING_LATE: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// The part of a session after which its broker is silent, in percent: a renewal is due after a third.
+/// The part of a session after which its broker is silent, in percent. Earlier releases renew after a third.
 pub const SESSION_SILENCE_PERCENT: u32 = 45;
 
 /// Silent brokers that the leader tries to connect to at the same time.
@@ -253,6 +253,10 @@ pub const HEARTBEAT_INTERVAL: std::time::Duration = std::time::Duration::from_mi
 pub const ELECTION_TIMEOUT_MIN: std::time::Duration = std::time::Duration::from_millis(600);
 /// See [`ELECTION_TIMEOUT_MIN`].
 pub const ELECTION_TIMEOUT_MAX: std::time::Duration = std::time::Duration::from_millis(1_000);
+
+/// A leader without a majority is silent for this time, and then sends for as long. A follower that still hears it would
+/// never vote, although the others may need that vote. The time covers the follower's lease and an election.
+pub const QUORUM_LOSS_SILENCE: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Bytes of a snapshot in one message.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;

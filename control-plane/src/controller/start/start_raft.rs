@@ -18,7 +18,7 @@ use crate::controller::leader::leadership::ControllerRole;
 use crate::controller::options::ControllerOptions;
 use crate::limits::{
     APPEND_ENTRIES_MAX, ELECTION_TIMEOUT_MAX, ELECTION_TIMEOUT_MIN, HEARTBEAT_INTERVAL,
-    START_PATIENCE,
+    QUORUM_LOSS_SILENCE, START_PATIENCE,
 };
 use crate::raft::{ControllerNetwork, LogStore, Raft, StateMachine, StateMachineStore, with_seed};
 use crate::raft_log::LogIdentity;
@@ -50,6 +50,7 @@ fn raft_config(cluster: ClusterId, options: &ControllerOptions) -> Result<Arc<Co
         election_timeout_max: ms(ELECTION_TIMEOUT_MAX),
         max_payload_entries: APPEND_ENTRIES_MAX,
         enable_pre_vote: Some(true),
+        quorum_loss_probe_interval: Some(ms(QUORUM_LOSS_SILENCE)),
         // A follower that lost the end of its log, to a disk that lied or an old copy, gets it again.
         // Otherwise openraft ends the leader for it, which has the entries.
         allow_log_reversion: Some(true),
