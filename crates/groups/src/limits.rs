@@ -226,3 +226,12 @@ pub const CHURN_GROUPS_MAX: usize = 1_000;
 
 /// The remembered changes of one group: 4 MB for all groups.
 pub const CHURN_STEPS_MAX: usize = 64;
+
+/// The changelog partitions whose offsets a broker keeps for warm-ups. Further tasks use their members' reports alone.
+pub const CHANGELOG_ENDS_MAX: usize = 10_000;
+
+/// Such offsets are read again after this time, which is below the default interval of heartbeats.
+pub const CHANGELOG_END_REFRESH: Duration = Duration::from_secs(2);
+
+/// Older offsets are not used. This is above the longest default interval of heartbeats.
+pub const CHANGELOG_END_LIFE: Duration = Duration::from_secs(20);

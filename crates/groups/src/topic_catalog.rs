@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_authorizer::{Authorizer, Requester};
+use ottla_control_api::PartitionBounds;
 use ottla_control_api::names::{ClientTopic, NameScope};
 use ottla_control_api::security::{AliasEntry, SecuritySnapshot, SecurityStore};
 use ottla_control_api::view::TopicInfo;
@@ -16,6 +17,7 @@ use ottla_model::{
 use ottla_storage::view::View;
 
 use super::embedded::NamedPartitions;
+use super::streams::ChangelogEnds;
 
 /// The topics that this broker knows: a look-up in memory.
 pub trait TopicCatalog: Send + Sync {
@@ -35,6 +37,11 @@ pub trait TopicCatalog: Send + Sync {
     fn aliases(&self) -> Option<Arc<SecuritySnapshot>> {
         None
     }
+
+    /// The recent offsets of a changelog partition. After `None`, a later call may have them.
+    fn changelog_bounds(&self, _partition: PartitionId) -> Option<PartitionBounds> {
+        None
+    }
 }
 
 /// The topics of a broker, with their aliases.
@@ -43,6 +50,8 @@ pub struct AliasedTopics {
     pub view: Arc<View>,
     /// The aliases.
     pub store: SecurityStore,
+    /// The offsets of changelogs.
+    pub changelog_ends: Arc<ChangelogEnds>,
 }
 
 impl TopicCatalog for AliasedTopics {
@@ -67,6 +76,10 @@ impl TopicCatalog for AliasedTopics {
 
     fn aliases(&self) -> Option<Arc<SecuritySnapshot>> {
         self.store.with_aliases()
+    }
+
+    fn changelog_bounds(&self, partition: PartitionId) -> Option<PartitionBounds> {
+        self.changelog_ends.look_up(partition)
     }
 }
 

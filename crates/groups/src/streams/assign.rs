@@ -52,7 +52,8 @@ impl StreamsGroup {
         self.assignment.computed_with = Some(options.clone());
         self.assignment.computed_at = Some(now);
         let members: Vec<_> = self.members.roster.iter().map(StreamsMember::for_assignor).collect();
-        let targets = assignor::assign(&self.application.configured.tasks, &members, options);
+        let tasks = &self.application.configured.tasks;
+        let targets = assignor::assign(tasks, &self.assignment.small_tasks, &members, options);
         let mut is_changed = false;
         for (member, target) in self.members.roster.iter_mut().zip(targets) {
             is_changed |= member.tasks.target != target;
@@ -68,24 +69,6 @@ impl StreamsGroup {
                 group = %self.parts.id, epoch = self.epoch, members = self.member_count(),
                 tasks = self.assignment.tasks, "a Streams group has a new assignment"
             );
-        }
-    }
-
-    /// Ends the warm-ups of a member that still knows no end offset for them. A client learns the end of a changelog only
-    /// from its records, so never that of an empty one. Its first report may precede its first fetch, so it has two intervals.
-    pub(super) fn limit_warmups(&mut self, now: Instant, member_id: &str) {
-        let Some(member) = self.members.roster.get_mut(member_id) else { return };
-        let warmup = &member.tasks.target.warmup;
-        if warmup.is_empty() {
-            return;
-        }
-        let since = *member.warmup_since.get_or_insert(now);
-        if now.duration_since(since) < self.options.task_offset_interval.saturating_mul(2) {
-            return;
-        }
-        member.offsets.assume_unknown_ends_reached(warmup);
-        if assignor::has_finished_warmup(&member.for_assignor(), &self.options.assignor) {
-            self.invalidate_targets();
         }
     }
 

@@ -1,6 +1,7 @@
 //! The state of one Streams group, and its requests.
 
 use ottla_format::command::GroupKind;
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 use super::application::StreamsApplication;
@@ -9,6 +10,7 @@ use super::describe::StreamsGroupState;
 use super::endpoints::EndpointInformation;
 use super::members::{StreamsMember, StreamsMembers};
 use super::options::StreamsGroupOptions;
+use super::topology::StreamsTask;
 use crate::action::{GroupAction, StoreReason};
 use crate::budget::Charge;
 use crate::changes::Changes;
@@ -52,6 +54,10 @@ pub(super) struct AssignmentStatus {
     pub computed_at: Option<Instant>,
     /// The time of the next one, while a large group waits for it.
     pub postponed_until: Option<Instant>,
+    /// The tasks that need no warm-up, while any task has one.
+    pub small_tasks: BTreeSet<StreamsTask>,
+    /// The time of the last search for them.
+    pub small_found_at: Option<Instant>,
     /// The number of tasks in all targets.
     pub tasks: usize,
     /// Their memory.

@@ -44,7 +44,10 @@ impl StreamsGroup {
         if heartbeat.requests_shutdown && self.request_shutdown(&heartbeat.member.member_id) {
             self.member_changed(&heartbeat.member.member_id);
         }
+        self.find_small_tasks(now);
         self.assign(now);
+        // A first warm-up asks for the ends of the changelogs at once.
+        self.find_small_tasks(now);
         self.advance(now, request, &heartbeat);
     }
 

@@ -34,6 +34,7 @@
 mod application;
 mod assign;
 pub mod assignor;
+mod changelog_ends;
 mod coordinator;
 mod describe;
 mod encoding;
@@ -52,7 +53,9 @@ pub(crate) mod sizes;
 mod tasks;
 pub mod topology;
 pub(crate) mod validation;
+mod warmups;
 
+pub use changelog_ends::ChangelogEnds;
 pub use describe::{DescribedStreamsMember, StreamsGroupDescription, StreamsGroupState};
 pub use endpoints::{EndpointPartitions, UserEndpoint};
 pub(crate) use group::StreamsGroup;

@@ -45,7 +45,11 @@ impl StreamsGroup {
             statuses: self.statuses(&member.profile, heartbeat.version),
             endpoints_epoch: endpoints.epoch,
             endpoints: (endpoints.epoch != heartbeat.endpoints_epoch).then_some(endpoints.entries),
-            missing_topics: self.application.configured.missing_topics.clone(),
+            // They are created with the member's rights, so only those of its own topology.
+            missing_topics: match member.profile.topology_epoch == self.application.topology.epoch {
+                true => self.application.configured.missing_topics.clone(),
+                false => Vec::new(),
+            },
         };
         let change = member.change;
         self.wake_by(member.next_timer());

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ottla_control_api::GroupState;
 use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{GroupState, PartitionBounds};
 use ottla_format::command::{GroupKind, GroupMetadata};
-use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId, TopicName};
+use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_test_kit::values::topic;
 use tokio::time::Instant;
 
@@ -26,9 +26,22 @@ pub const REBALANCE: Duration = Duration::from_secs(60);
 
 /// The topics of a cluster.
 #[derive(Default)]
-pub struct TestTopics(Mutex<(u64, BTreeMap<TopicName, Arc<TopicInfo>>)>);
+pub struct TestTopics(
+    Mutex<(u64, BTreeMap<TopicName, Arc<TopicInfo>>)>,
+    Mutex<BTreeMap<PartitionId, PartitionBounds>>,
+);
 
 impl TestTopics {
+    /// Makes the ends of a changelog's partitions known.
+    pub fn set_ends(&self, id: u128, ends: &[i64]) {
+        for (index, end) in (0..).zip(ends.iter().copied().map(Offset)) {
+            let partition = PartitionId { topic: TopicId(id), index: PartitionIndex(index) };
+            let bounds =
+                PartitionBounds { log_start: Offset(0), high_watermark: end, last_stable: end };
+            self.1.lock().unwrap().insert(partition, bounds);
+        }
+    }
+
     /// Creates or changes a topic; removes one without partitions.
     pub fn set(&self, id: u128, name: &str, partitions: i32) {
         let mut topics = self.0.lock().unwrap();
@@ -53,6 +66,10 @@ impl TopicCatalog for TestTopics {
 
     fn topics(&self) -> Vec<Arc<TopicInfo>> {
         self.0.lock().unwrap().1.values().cloned().collect()
+    }
+
+    fn changelog_bounds(&self, partition: PartitionId) -> Option<PartitionBounds> {
+        self.1.lock().unwrap().get(&partition).copied()
     }
 }
 

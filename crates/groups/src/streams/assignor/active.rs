@@ -5,11 +5,12 @@
 //! destination lacks its state stays with its owner.
 
 use std::cmp::Reverse;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use super::inventory::{InventoryTask, TaskInventory};
 use super::loads::{TaskLoad, TaskLoads};
 use super::{AssignorMember, AssignorOptions};
+use crate::streams::topology::StreamsTask;
 
 /// The members of one task in the next target.
 #[derive(Clone, Copy)]
@@ -21,6 +22,7 @@ pub(super) struct TaskStep {
 /// Returns the step of each task.
 pub(super) fn place(
     inventory: &TaskInventory,
+    small: &BTreeSet<StreamsTask>,
     members: &[AssignorMember<'_>],
     options: &AssignorOptions,
 ) -> Vec<TaskStep> {
@@ -28,8 +30,10 @@ pub(super) fn place(
     let mut steps = Vec::new();
     let mut waiting = Vec::new();
     for (index, (task, destination)) in inventory.tasks.iter().zip(destinations).enumerate() {
-        let can_warm_up =
-            task.is_stateful && options.warmup_replicas > 0 && members[destination].reports_offsets;
+        let can_warm_up = task.is_stateful
+            && !small.contains(&task.id)
+            && options.warmup_replicas > 0
+            && members[destination].reports_offsets;
         let has_state = |member: usize| inventory.share_process(member, destination);
         let has_caught_up =
             task.copies.iter().any(|copy| copy.has_caught_up && has_state(copy.member));

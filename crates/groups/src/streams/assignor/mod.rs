@@ -87,10 +87,7 @@ pub struct AssignorOptions {
 }
 
 impl TaskOffsets {
-    /// Lets those of the tasks count as caught up whose end offsets are unknown.
-    ///
-    /// A client learns the end of a changelog only from its records. So the warm-up of a task with an empty changelog
-    /// never ends by itself, and the caller ends it after a time.
+    /// Lets those of the tasks count as caught up whose end offsets the member does not know.
     pub fn assume_unknown_ends_reached(&mut self, tasks: &BTreeSet<StreamsTask>) {
         for task in tasks {
             if known(self.end_offsets.get(task)).is_none() {
@@ -100,7 +97,7 @@ impl TaskOffsets {
     }
 
     /// The position of a task's state; 0 if it is unknown.
-    fn position(&self, task: &StreamsTask) -> i64 {
+    pub fn position(&self, task: &StreamsTask) -> i64 {
         known(self.offsets.get(task)).unwrap_or(0)
     }
 
@@ -115,8 +112,11 @@ fn known(offset: Option<&i64>) -> Option<i64> {
 }
 
 /// Returns the next target of each member, in their order. With that result as the targets, it returns the same again.
+///
+/// The state of a `small` task is restored within the acceptable lag, so the task moves without a warm-up.
 pub fn assign(
     tasks: &BTreeMap<Arc<str>, SubtopologyTasks>,
+    small: &BTreeSet<StreamsTask>,
     members: &[AssignorMember<'_>],
     options: &AssignorOptions,
 ) -> Vec<TaskRoles> {
@@ -125,7 +125,7 @@ pub fn assign(
         return targets;
     }
     let inventory = TaskInventory::new(tasks, members, options);
-    let steps = active::place(&inventory, members, options);
+    let steps = active::place(&inventory, small, members, options);
     let standbys = standby::place(&inventory, &steps, options);
     for ((task, step), standbys) in inventory.tasks.iter().zip(steps).zip(standbys) {
         targets[step.active].active.insert(task.id.clone());

@@ -62,7 +62,7 @@ impl Application {
 
     fn next_targets(&self) -> Vec<TaskRoles> {
         let members: Vec<_> = self.threads.iter().map(StreamThread::member).collect();
-        assign(&self.tasks, &members, &self.options)
+        assign(&self.tasks, &BTreeSet::new(), &members, &self.options)
     }
 
     /// Assigns once, and checks what holds for every result. Returns the number of active tasks that changed members.

@@ -129,6 +129,35 @@ fn a_warm_up_without_a_known_end_lasts_two_intervals() {
 }
 
 #[test]
+fn small_tasks_move_without_a_warm_up_once_the_broker_knows_their_changelogs() {
+    let mut group = TestMachine::for_streams();
+    group.set_config("streams.num.warmup.replicas", "1");
+    group.beat(joining("a")).unwrap();
+    group.beat(StreamsHeartbeat { version: 1, ..joining("b") }).unwrap();
+    assert_eq!(group.told(alive("a", 2)), (3, None));
+    group.topics.set_ends(2, &[0, 0, 0, 10_000]);
+    group.advance(Duration::from_secs(5), true);
+    assert_eq!(group.told(alive("a", 3)), (3, Some(active(&[0, 1]))));
+}
+
+#[test]
+fn a_warm_up_without_a_known_end_is_measured_by_the_brokers_ends() {
+    let mut group = TestMachine::for_streams();
+    group.topics.set_ends(2, &[50_000; 4]);
+    group.beat(joining("a")).unwrap();
+    group.beat(StreamsHeartbeat { version: 1, ..joining("b") }).unwrap();
+    let report = |offset: i64| StreamsHeartbeat {
+        task_offsets: Some(tasks(&[2, 3]).into_iter().map(|task| (task, offset)).collect()),
+        ..alive("b", 3)
+    };
+    group.advance(Duration::from_secs(5), true);
+    assert_eq!(group.told(report(39_999)), (3, None));
+    assert_eq!(group.told(alive("a", 2)), (3, None));
+    assert_eq!(group.told(report(40_000)), (4, None));
+    assert_eq!(group.told(alive("a", 3)), (3, Some(active(&[0, 1]))));
+}
+
+#[test]
 fn a_group_has_a_bounded_number_of_members_and_releases_their_memory() {
     let mut group = TestMachine::new(GroupOptions { members_max: 1, ..GroupOptions::default() });
     group.beat(joining("a")).unwrap();
