@@ -22,11 +22,13 @@ use ottla_model::{PartitionId, ResourceType};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKey;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
 use super::consumer_group_heartbeat::by_topic;
 use crate::errors::{self, KafkaError as _};
+use crate::limits::VIEW_REFRESH_MAX;
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 
@@ -84,13 +86,14 @@ pub(crate) async fn respond(
     let asks = request.include_authorized_operations;
     let names = request.group_ids.iter().map(|id| ClientName(text(&id.0))).collect();
     let (results, memory) = groups.describe_consumers(names, GroupKind::Consumer).await;
+    let texts = DescribeErrors::new(groups, GroupKind::Consumer);
     let mut described = Vec::with_capacity(results.len());
     for (id, result) in request.group_ids.into_iter().zip(results) {
         let response = match result {
             Ok(description) => describe(groups, version, description),
             Err(error) => DescribedGroup::default()
                 .with_error_code(errors::group(error).code())
-                .with_error_message(message(&id, error)),
+                .with_error_message(texts.message(&id, error).await),
         };
         // An error has none.
         let operations =
@@ -100,13 +103,29 @@ pub(crate) async fn respond(
     (ConsumerGroupDescribeResponse::default().with_groups(described), memory)
 }
 
-pub(super) fn message(group: &str, error: GroupError) -> Option<StrBytes> {
-    match error {
-        GroupError::Denied => None,
-        GroupError::TopicDenied => Some(StrBytes::from_static_str(
-            "The group has described topic(s) that the client is not authorized to describe.",
-        )),
-        _ => Some(kafka_text(&format!("Group {group}: {error}."))),
+/// The texts for the errors of one request that describes groups of a kind.
+pub(super) struct DescribeErrors<'a> {
+    groups: GroupService<'a>,
+    kind: GroupKind,
+    deadline: Instant,
+}
+
+impl<'a> DescribeErrors<'a> {
+    pub fn new(groups: GroupService<'a>, kind: GroupKind) -> Self {
+        Self { groups, kind, deadline: Instant::now() + VIEW_REFRESH_MAX }
+    }
+
+    pub async fn message(&self, group: &str, error: GroupError) -> Option<StrBytes> {
+        match error {
+            GroupError::Denied => None,
+            GroupError::TopicDenied => Some(StrBytes::from_static_str(
+                "The group has described topic(s) that the client is not authorized to describe.",
+            )),
+            GroupError::GroupNotFound => Some(kafka_text(
+                &self.groups.explain_missing(group, self.kind, self.deadline).await,
+            )),
+            _ => Some(kafka_text(&format!("Group {group}: {error}."))),
+        }
     }
 }
 

@@ -16,6 +16,7 @@
 
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
+use ottla_format::command::GroupKind;
 use ottla_format::command::GroupMember;
 use ottla_groups::classic::ClassicGroupState;
 use ottla_groups::{GroupDescription, GroupError};
@@ -25,6 +26,7 @@ use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKey;
 
 use super::Handler;
+use super::consumer_group_describe::DescribeErrors;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
@@ -85,11 +87,12 @@ pub(crate) async fn respond(
     let asks = request.include_authorized_operations;
     let names = request.groups.iter().map(|id| ClientName(text(&id.0))).collect();
     let (results, memory) = groups.describe(names).await;
+    let texts = DescribeErrors::new(groups, GroupKind::Classic);
     let mut described = Vec::with_capacity(results.len());
     for (id, result) in request.groups.into_iter().zip(results) {
         let response = match result {
             Ok(description) => describe(version, description),
-            Err(error) => refuse(version, &id, error),
+            Err(error) => refuse(version, &id, error, &texts).await,
         };
         // An error has none.
         let operations =
@@ -123,7 +126,12 @@ fn describe(version: i16, description: GroupDescription) -> DescribedGroup {
         .with_members(members)
 }
 
-fn refuse(version: i16, group: &str, error: GroupError) -> DescribedGroup {
+async fn refuse(
+    version: i16,
+    group: &str,
+    error: GroupError,
+    texts: &DescribeErrors<'_>,
+) -> DescribedGroup {
     if error != GroupError::GroupNotFound {
         return DescribedGroup::default().with_error_code(errors::group(error).code());
     }
@@ -132,5 +140,5 @@ fn refuse(version: i16, group: &str, error: GroupError) -> DescribedGroup {
         return dead;
     }
     dead.with_error_code(errors::group(error).code())
-        .with_error_message(Some(kafka_text(&format!("Group {group} not found."))))
+        .with_error_message(texts.message(group, error).await)
 }

@@ -15,7 +15,7 @@ use ottla_wire::apis::ApiKey;
 use uuid::Uuid;
 
 use super::Handler;
-use super::consumer_group_describe::message;
+use super::consumer_group_describe::DescribeErrors;
 use super::consumer_group_heartbeat::by_topic;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
@@ -36,6 +36,7 @@ async fn handle(
     let groups = service.groups(caller);
     let names = request.group_ids.iter().map(|id| ClientName(text(&id.0))).collect();
     let (results, memory) = groups.describe_consumers(names, GroupKind::Share).await;
+    let texts = DescribeErrors::new(groups, GroupKind::Share);
     let mut described = Vec::with_capacity(results.len());
     for (id, result) in request.group_ids.into_iter().zip(results) {
         let asks = request.include_authorized_operations && result.is_ok();
@@ -50,7 +51,7 @@ async fn handle(
                 ),
             Err(error) => DescribedGroup::default()
                 .with_error_code(errors::group(error).code())
-                .with_error_message(message(&id, error)),
+                .with_error_message(texts.message(&id, error).await),
         };
         let operations = groups.access().operations(asks, ResourceType::Group, &id);
         described.push(response.with_group_id(id).with_authorized_operations(operations));

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use ottla_format::command::GroupKind;
 use ottla_groups::streams::assignor::TaskRoles;
 use ottla_groups::streams::topology::{InternalTopic, Subtopology};
 use ottla_groups::streams::{
@@ -26,7 +27,7 @@ use ottla_wire::messages::{
 };
 
 use super::Handler;
-use super::consumer_group_describe::message;
+use super::consumer_group_describe::DescribeErrors;
 use super::streams_fields::{wire_endpoint, wire_offsets, wire_pairs, wire_tasks};
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
@@ -54,21 +55,25 @@ async fn handle(
     let status = if request.include_topology_description { NOT_STORED } else { NOT_REQUESTED };
     let names = request.group_ids.iter().map(|id| ClientName(text(id))).collect();
     let (results, memory) = groups.describe_streams(names).await;
-    let described = request.group_ids.into_iter().zip(results).map(|(id, result)| match result {
-        Ok(description) => WireStreamsGroup {
-            authorized_operations: groups.access().operations(asks, ResourceType::Group, &id),
-            topology_description_status: status,
-            group_id: id,
-            ..describe(&description)
-        },
-        Err(error) => WireStreamsGroup {
-            error_code: errors::group(error).code(),
-            error_message: message(&id, error),
-            group_id: id,
-            ..Default::default()
-        },
-    });
-    (StreamsGroupDescribeResponse { groups: described.collect(), ..Default::default() }, memory)
+    let texts = DescribeErrors::new(groups, GroupKind::Streams);
+    let mut described = Vec::with_capacity(results.len());
+    for (id, result) in request.group_ids.into_iter().zip(results) {
+        described.push(match result {
+            Ok(description) => WireStreamsGroup {
+                authorized_operations: groups.access().operations(asks, ResourceType::Group, &id),
+                topology_description_status: status,
+                group_id: id,
+                ..describe(&description)
+            },
+            Err(error) => WireStreamsGroup {
+                error_code: errors::group(error).code(),
+                error_message: texts.message(&id, error).await,
+                group_id: id,
+                ..Default::default()
+            },
+        });
+    }
+    (StreamsGroupDescribeResponse { groups: described, ..Default::default() }, memory)
 }
 
 impl ApiResponse for StreamsGroupDescribeResponse {

@@ -144,6 +144,7 @@ impl GroupCoordinator {
         join.new_member_id = self.new_member_id(&join);
         validation::shorten_reason(&mut join.reason);
         // An invalid request neither loads nor creates a group.
+        validation::check_named_group(group).map_err(refused)?;
         join.check_session_timeout(&self.options).map_err(refused)?;
         match self.request(group, GroupRequest::JoinGroup(join)).await {
             Ok(GroupResponse::JoinGroup(result)) => result,

@@ -69,6 +69,18 @@ impl GroupCoordinator {
         if has_memory { Ok(description) } else { Err(GroupError::NotAvailable) }
     }
 
+    /// The kind of a group; `None` if it does not exist, or the control plane does not tell in time.
+    #[compiled_once]
+    pub async fn kind_of(&self, group: &GroupId, deadline: Instant) -> Option<GroupKind> {
+        if let Some(phase) = self.loaded_groups.phase_of(group) {
+            return Some(phase.kind());
+        }
+        if Instant::now() >= deadline {
+            return None;
+        }
+        Some(timeout_at(deadline, self.control.group(group)).await.ok()?.ok()??.kind)
+    }
+
     /// ListGroups: the groups that this broker coordinates, by their ids. Their memory is charged to
     /// `client`.
     pub async fn list(

@@ -307,6 +307,12 @@ impl LoadedGroups {
         active.map(|(id, status)| (id.clone(), status.clone())).collect()
     }
 
+    /// The phase of a loaded group that has members.
+    pub fn phase_of(&self, group: &GroupId) -> Option<GroupPhase> {
+        let phase = self.inner.lock().groups.get(group)?.status.phase;
+        Some(phase).filter(|phase| !phase.is_empty())
+    }
+
     /// The loaded groups.
     pub fn ids(&self) -> Vec<GroupId> {
         self.inner.lock().groups.keys().cloned().collect()

@@ -140,11 +140,16 @@ impl GroupPhase {
 
     /// The name of the group's type in Kafka's responses.
     pub fn type_name(self) -> &'static str {
+        self.kind().name()
+    }
+
+    /// The group's type.
+    pub fn kind(self) -> GroupKind {
         match self {
-            Self::Classic(_) => "classic",
-            Self::Consumer(_) => "consumer",
-            Self::Share(_) => "share",
-            Self::Streams(_) => "streams",
+            Self::Classic(_) => GroupKind::Classic,
+            Self::Consumer(_) => GroupKind::Consumer,
+            Self::Share(_) => GroupKind::Share,
+            Self::Streams(_) => GroupKind::Streams,
         }
     }
 

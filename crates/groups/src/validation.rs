@@ -33,17 +33,19 @@ pub(super) fn check_group_id(group: &GroupId) -> Result<(), GroupError> {
     if group.as_str().len() > GROUP_ID_BYTES_MAX { Err(GroupError::InvalidGroupId) } else { Ok(()) }
 }
 
+/// The same for a request that needs a group with a name.
+pub(super) fn check_named_group(group: &GroupId) -> Result<(), GroupError> {
+    if group.as_str().is_empty() { Err(GroupError::InvalidGroupId) } else { check_group_id(group) }
+}
+
 /// Checks the names in a request to a group.
 pub(super) fn check(group: &GroupId, request: &GroupRequest) -> Result<(), GroupError> {
-    check_group_id(group)?;
     // Kafka lets such a group be deleted, too.
     let accepts_empty_id = matches!(
         request,
         GroupRequest::OffsetCommit(_) | GroupRequest::Delete(GroupDeletion::Group)
     );
-    if group.as_str().is_empty() && !accepts_empty_id {
-        return Err(GroupError::InvalidGroupId);
-    }
+    if accepts_empty_id { check_group_id(group) } else { check_named_group(group) }?;
     match request {
         GroupRequest::Share(request) => check(group, request),
         GroupRequest::JoinGroup(join) => check_join(join),

@@ -39,6 +39,9 @@ async fn ask_everything(coordinator: &TestCoordinator, group: &GroupId) {
     let refused =
         groups.join_group(group, JoinGroup { session_timeout_ms: 1, ..new_member("m") }).await;
     assert_eq!(refused.unwrap_err().error, GroupError::InvalidSessionTimeout);
+    let invalid = JoinGroup { session_timeout_ms: 1, ..new_member("m") };
+    let refused = groups.join_group(&GroupId::from(""), invalid).await;
+    assert_eq!(refused.unwrap_err().error, GroupError::InvalidGroupId, "the id is checked first");
 }
 
 #[tokio::test(start_paused = true)]

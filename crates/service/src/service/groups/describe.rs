@@ -64,6 +64,23 @@ impl GroupService<'_> {
         self.describe_each(groups, describe).await
     }
 
+    /// The text for a group that a description of this kind has not found. It names the group's real kind.
+    #[compiled_once]
+    pub async fn explain_missing(self, name: &str, wanted: GroupKind, deadline: Instant) -> String {
+        let kind = match self.resolver.quiet().group(AclOperation::Describe, name.into()) {
+            Ok(group) => self.coordinator.kind_of(&group, deadline).await,
+            Err(_) => None,
+        };
+        match kind.filter(|kind| *kind != wanted) {
+            Some(kind) => format!(
+                "Group {name} is not a {} group. It is a {} group.",
+                wanted.name(),
+                kind.name()
+            ),
+            None => format!("Group {name} not found."),
+        }
+    }
+
     fn authorize_assigned(self, description: &ConsumerGroupDescription) -> Result<(), GroupError> {
         let members = description.members.iter();
         let assigned =
