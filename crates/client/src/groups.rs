@@ -7,8 +7,8 @@ use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::{
-    ApiVersionsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest, MetadataRequest,
-    OffsetFetchRequest,
+    ApiVersionsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest,
+    MetadataRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use ottla_model::{HostPort, NamespaceName, counted, printable, shell_word};
@@ -19,6 +19,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::group_descriptions::try_describe;
 use crate::kafka::{host_port, topic_name};
 use crate::limits::REQUEST_GROUPS_MAX;
+use crate::limits::{PROBE_PAUSE, PROBE_ROUNDS, PROBED_GROUPS_MAX, PROBED_GROUPS_PER_BROKER};
 use crate::share_groups::{deliveries, deliveries_in};
 use crate::streams_groups::{MemberTaskIds, SubtopologyTopics};
 use crate::topics::{METADATA_VERSION, NamedPartition};
@@ -171,6 +172,44 @@ async fn try_list(client: &mut ClusterClient) -> GroupAttempt<Vec<GroupRow>> {
 pub async fn coordinator(client: &mut ClusterClient, group: &str) -> Result<HostPort, Failure> {
     let found = coordinators(client, &[group.to_owned()]).await?.into_keys().next();
     found.map(|(_, address)| address).ok_or_else(|| missing_group(group))
+}
+
+/// Checks that the address of each broker leads to that broker, with a group that it coordinates. Returns the brokers
+/// that fail, each with its reason. The groups begin with `prefix`, and are only described.
+pub async fn probe_coordinators(
+    client: &mut ClusterClient,
+    prefix: &str,
+    brokers: usize,
+) -> Result<BTreeMap<i32, Failure>, Failure> {
+    let count = (PROBED_GROUPS_PER_BROKER * brokers).min(PROBED_GROUPS_MAX);
+    let groups: Vec<String> = (0..count).map(|number| format!("{prefix}-{number}")).collect();
+    let mut failed = BTreeMap::new();
+    // A group that is just moving is refused, too.
+    for _ in 0..PROBE_ROUNDS {
+        failed.clear();
+        for ((broker, address), names) in coordinators(client, &groups).await? {
+            let request = DescribeGroupsRequest::default().with_groups(vec![group_id(&names[0])]);
+            let described = client.call_at(&address, 0, &request).await;
+            let code = described.map(|response| response.groups.first().map(|one| one.error_code));
+            let failure = match code {
+                Ok(None | Some(0)) => continue,
+                Ok(Some(code)) if code == ResponseError::NotCoordinator.code() => {
+                    Failure::new(format!(
+                        "another broker answers at {address}, so groups of this one cannot work; \
+                         give it an address of its own in kafka.advertise"
+                    ))
+                }
+                Ok(Some(code)) => group_refusal(&names[0], code),
+                Err(failure) => return Ok([(broker, failure)].into()),
+            };
+            failed.insert(broker, failure);
+        }
+        if failed.is_empty() {
+            break;
+        }
+        ottla_env::delay(PROBE_PAUSE).await;
+    }
+    Ok(failed)
 }
 
 async fn coordinators(

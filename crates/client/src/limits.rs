@@ -163,3 +163,15 @@ pub const NAMESPACE_DELETION_WITHIN: Duration = Duration::from_secs(125);
 
 /// The search for the streams groups that read a topic. It is for a warning, so a frozen broker must not delay a command.
 pub const STREAMS_GROUPS_SEARCH_MAX: Duration = Duration::from_secs(5);
+
+/// The group ids among which a probe looks for one of each broker. One broker in a million is missed.
+pub const PROBED_GROUPS_PER_BROKER: usize = 16;
+
+/// The same in all, which fits one request.
+pub const PROBED_GROUPS_MAX: usize = 5_000;
+
+/// The rounds in which a coordinator must fail, and the pause between them. A group moves within a second.
+pub const PROBE_ROUNDS: u32 = 3;
+
+/// See [`PROBE_ROUNDS`].
+pub const PROBE_PAUSE: Duration = Duration::from_millis(700);

@@ -222,3 +222,26 @@ async fn an_order_by_bootstrap_does_not_reach_another_cluster() -> Result<()> {
     scratch.done();
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_test_of_a_cluster_fails_for_a_broker_with_the_address_of_another() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-same-address")?;
+    let mut cluster = Cluster::new(&scratch, 1, &["a", "a"], None)?;
+    let second = cluster.brokers.pop().context("no broker")?;
+    cluster.start().await?;
+    let first = &cluster.brokers[0];
+    first.ask_as_client("cluster test").await?;
+    let mut second = second.serves_at(first.bootstrap().parse()?);
+    second.start().await?;
+    let wait = ottla_tests::wait::Wait::new("the failure of the test", ottla_tests::wait::SOON);
+    let failure = loop {
+        match first.ask_as_client("cluster test").await {
+            Ok(_) => wait.pause().await?,
+            Err(failure) => break format!("{failure:#}"),
+        }
+    };
+    ensure!(failure.contains("another broker answers at"), "{failure}");
+    scratch.done();
+    Ok(())
+}

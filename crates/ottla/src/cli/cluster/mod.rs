@@ -89,7 +89,8 @@ pub enum ClusterCommand {
     /// Produce and consume one record through each broker; exit 10 if one fails.
     ///
     /// The command connects to the advertised addresses, as a Kafka client does. It creates a topic
-    /// whose name begins with `ottla-test-`, and deletes it.
+    /// whose name begins with `ottla-test-`, and deletes it. It also describes a group of that
+    /// name at each broker, which fails if another broker answers at the address.
     Test(NodeArgs),
     /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///

@@ -1,17 +1,22 @@
 //! `ottla cluster test`: one record through each broker, at the address that it advertises.
+//!
+//! Any broker stores any partition, so a record does not show who has answered. Only a group has one coordinator.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::cluster::{ClusterClient, broker_addresses};
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::groups::probe_coordinators;
 use ottla_client::kafka::KafkaClient;
 use ottla_client::reader::TopicReader;
 use ottla_client::topic_changes::{WantedTopic, create_topic, delete_topic};
 use ottla_client::topics::TopicPlacement;
 use ottla_client::writer::TopicWriter;
 use ottla_env::Random;
-use ottla_model::HostPort;
+use ottla_model::{BrokerId, HostPort};
+use ottla_service::is_virtual;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
@@ -44,12 +49,15 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
     if !create_topic(&mut client, &topic, false).await? {
         return Err(Failure::new(format!("topic {} exists; rerun the command", topic.name)));
     }
-    let (mut trips, mut errors) = (Vec::new(), Vec::new());
+    let mut trips = Vec::new();
+    let mut errors = Vec::new();
+    let mut misplaced = Box::pin(misplaced_brokers(&mut client, &topic.name, &brokers)).await;
     for (partition, (broker, address)) in (0..).zip(brokers) {
         let began = Instant::now();
         let within = DEADLINE.within(ROUND_TRIP_MAX);
         let trip = timeout(within, Box::pin(round_trip(&address, &topic.name, partition))).await;
-        match trip.unwrap_or_else(|_| Err(DEADLINE.no_answer(&address, ROUND_TRIP_MAX))) {
+        let trip = trip.unwrap_or_else(|_| Err(DEADLINE.no_answer(&address, ROUND_TRIP_MAX)));
+        match trip.and(misplaced.remove(&broker).map_or(Ok(()), Err)) {
             Ok(()) => {
                 let (address, milliseconds) = (address.to_string(), began.elapsed().as_millis());
                 trips.push(RoundTrip { broker, address, milliseconds });
@@ -57,6 +65,8 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
             Err(failure) => errors.push(format!("broker {broker}: {failure}")),
         }
     }
+    // Behind a load balancer, coordinators have ids of their own.
+    errors.extend(misplaced.iter().map(|(broker, failure)| format!("broker {broker}: {failure}")));
     let deleted = delete_topic(&mut client, &topic.name).await;
     errors.extend(deleted.err().map(|failure| format!("the test's topic remains: {failure}")));
     match node.output {
@@ -72,6 +82,28 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
         true => Ok(()),
         false => Err(Failure::of_lines(&errors).with_kind(FailureKind::Unhealthy)),
     }
+}
+
+/// The brokers that do not serve their groups at their address. Without the right to describe groups, only equal
+/// addresses show that.
+async fn misplaced_brokers(
+    client: &mut ClusterClient,
+    prefix: &str,
+    brokers: &BTreeMap<i32, HostPort>,
+) -> BTreeMap<i32, Failure> {
+    match probe_coordinators(client, prefix, brokers.len()).await {
+        Ok(failed) => return failed,
+        Err(failure) => client.note(&format!("groups were not tested: {failure}")),
+    }
+    let mut failed = BTreeMap::new();
+    for (broker, address) in brokers.iter().filter(|(id, _)| !is_virtual(BrokerId(**id))) {
+        if let Some((other, _)) = brokers.iter().find(|(id, at)| *id != broker && *at == address) {
+            let reason =
+                format!("broker {other} also advertises {address}; change kafka.advertise");
+            failed.insert(*broker, Failure::new(reason));
+        }
+    }
+    failed
 }
 
 /// Writes the first record of a partition, and reads it.
