@@ -88,6 +88,23 @@ impl Process {
         Ok(())
     }
 
+    /// Freezes it for a time.
+    pub async fn pause(&self, time: Duration) -> Result<()> {
+        self.signal("STOP").await?;
+        ottla_env::delay(time).await;
+        self.signal("CONT").await
+    }
+
+    /// Lets it run for 100 ms of every 500, as a CPU limit does.
+    pub async fn throttle(&self, time: Duration) -> Result<()> {
+        let until = tokio::time::Instant::now() + time;
+        while tokio::time::Instant::now() < until {
+            ottla_env::delay(Duration::from_millis(100)).await;
+            self.pause(Duration::from_millis(400)).await?;
+        }
+        Ok(())
+    }
+
     /// Waits for its end by itself.
     pub async fn wait(&mut self, within: Duration) -> Result<ExitStatus> {
         timeout(within, self.child.wait())

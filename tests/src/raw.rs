@@ -129,9 +129,15 @@ impl RawClient {
 
     /// Writes a request; does not wait for its response.
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<()> {
+        let frame = self.awaited_frame(version, request)?;
+        self.send_bytes(&frame).await
+    }
+
+    /// Encodes a request that the caller writes itself, and whose response it then receives.
+    pub fn awaited_frame<R: Request>(&mut self, version: i16, request: &R) -> Result<Bytes> {
         let frame = self.frame(version, request)?;
         self.waiting.push_back((self.frames.last, R::KEY, version));
-        self.send_bytes(&frame).await
+        Ok(frame)
     }
 
     /// Writes a request that is never answered (produce with acks=0).

@@ -1,4 +1,4 @@
-//! Requests that wait in a frozen process, or for a frozen store, while their clients give up and continue.
+//! Requests that wait in a frozen process, or for a frozen store, while their clients give up and continue, or wait.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, DeleteTopicsRequest, EndTxnRequest, InitProducerIdRequest,
-    ProducerId, TransactionalId,
+    ProduceRequest, ProducerId, TransactionalId,
 };
 use kafka_protocol::protocol::Request;
 use ottla_env::delay;
@@ -22,12 +22,18 @@ use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Route, Scratch};
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use tokio::task::block_in_place;
+use tokio::time::timeout;
 
 const TOPIC: &str = "t";
 /// The last version of the older protocol, in which all transactions of a producer have one epoch.
 const TRANSACTION_VERSION: i16 = 3;
 /// Longer than an impatient client waits, and shorter than a session.
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
+/// Longer than the time that a handler has without a pause.
+const LONG_PAUSE: Duration = Duration::from_secs(6);
+const BACKLOG_REQUESTS: usize = 40;
+const JSON_RECORDS: &str = "application/vnd.kafka.json.v2+json";
+const RECORDS: &[u8] = br#"{"records": [{"value": 1}]}"#;
 
 /// Repeats a request after a retriable error, as clients do. On a busy machine every broker has pauses.
 async fn until_accepted<R: Request>(
@@ -175,13 +181,91 @@ async fn a_deletion_that_its_client_has_given_up_deletes_nothing() -> Result<()>
         paused.signal("CONT").await?;
         let response = client.receive::<DeleteTopicsRequest>().await?;
         ensure!(response.responses[0].error_code != 0, "{response:?}");
-        // A broker refuses changes for a moment after a pause.
-        delay(SHORT_PAUSE / 2).await;
         let mut client = established(&cluster.brokers[0]).await?;
         ensure!(topic::end(&mut client, TOPIC, 0).await? == 0);
     }
     scratch.done();
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_that_wait_through_a_pause_are_served() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("late-waiting")?;
+    let mut server = Ottla::new(&scratch, "server")?.with_http()?;
+    server.start().await?;
+    for name in [TOPIC, "large", "posted", "deleted"] {
+        topic::create(&server.bootstrap(), name, 1).await?;
+    }
+    let mut writer = Writer::start(&server).await?;
+    writer.write("payment").await?;
+    let mut admin = established(&server).await?;
+    let mut producer = established(&server).await?;
+    let backlog = full_socket_of(&mut producer, "large")?;
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("deleted")]);
+    let rest = server.rest().header("content-type", JSON_RECORDS);
+
+    server.process()?.signal("STOP").await?;
+    writer.client.send(TRANSACTION_VERSION, &writer.end_request(true)).await?;
+    admin.send(version::DELETE_TOPICS, &delete.with_timeout_ms(60_000)).await?;
+    let mut posting = rest.connect().await?;
+    posting.send_head("POST", "/topics/posted", Some(RECORDS.len())).await?;
+    posting.write(RECORDS).await?;
+    let resume = async {
+        delay(LONG_PAUSE).await;
+        server.process()?.signal("CONT").await
+    };
+    tokio::try_join!(producer.send_bytes(&backlog), resume)?;
+
+    ensure!(writer.client.receive::<EndTxnRequest>().await?.error_code == 0);
+    ensure!(admin.receive::<DeleteTopicsRequest>().await?.responses[0].error_code == 0);
+    ensure!(posting.reply().await?.json(200)?["offsets"][0]["offset"] == 0);
+    for _ in 0..BACKLOG_REQUESTS {
+        let response = producer.receive::<ProduceRequest>().await?;
+        ensure!(response.responses[0].partition_responses[0].error_code == 0, "{response:?}");
+    }
+    ensure!(committed::read(&server.bootstrap(), TOPIC, 1).await? == [["payment"]]);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_close_is_found_behind_a_full_socket_and_behind_a_body() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("late-hidden")?;
+    let mut server = Ottla::new(&scratch, "server")?.with_http()?;
+    server.start().await?;
+    topic::create(&server.bootstrap(), TOPIC, 1).await?;
+    let mut producer = established(&server).await?;
+    let backlog = full_socket_of(&mut producer, TOPIC)?;
+    let rest = server.rest().header("content-type", JSON_RECORDS);
+
+    server.process()?.signal("STOP").await?;
+    let mut posting = rest.connect().await?;
+    posting.send_head("POST", "/topics/t", Some(RECORDS.len())).await?;
+    posting.write(RECORDS).await?;
+    // It ends when both sockets are full, if they are small.
+    drop(timeout(SHORT_PAUSE, producer.send_bytes(&backlog)).await);
+    drop((producer, posting));
+    delay(SHORT_PAUSE + SHORT_PAUSE / 4).await;
+    server.process()?.signal("CONT").await?;
+
+    delay(SHORT_PAUSE).await;
+    let last = topic::produce_request(TOPIC, 0, topic::batch(&["last".to_owned()], 1_000, None)?);
+    ensure!(
+        topic::produce_one(&server.bootstrap(), &last).await? == (0, 0),
+        "a late record is stored"
+    );
+    scratch.done();
+    Ok(())
+}
+
+/// Produce requests that together exceed the receive buffer of a socket.
+fn full_socket_of(client: &mut RawClient, topic: &str) -> Result<Vec<u8>> {
+    let batch = topic::batch(&["v".repeat(20_000)], 1_000, None)?;
+    let request = topic::produce_request(topic, 0, batch).with_timeout_ms(120_000);
+    let frames = (0..BACKLOG_REQUESTS).map(|_| client.awaited_frame(version::PRODUCE, &request));
+    Ok(frames.collect::<Result<Vec<_>>>()?.concat())
 }
 
 ottla_tests::on_both_routes!(

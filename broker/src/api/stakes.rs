@@ -1,8 +1,17 @@
 //! The harm that a request of each API can do when it is late, and the error that it gets then.
 
+use std::time::Duration;
+
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteRecordsRequest, DeleteTopicsRequest,
+};
 use ottla_groups::GroupError;
+use ottla_service::late_requests::limits::CLIENT_WAIT_MIN;
 use ottla_service::{ServiceError, ServiceErrorKind as Kind, Stake};
 use ottla_wire::apis::ApiKey;
+
+use crate::request::{ReceivedRequest, client_timeout};
 
 /// An API changes state unless it is listed as one that does not.
 pub(crate) fn stake_of(key: ApiKey) -> Stake {
@@ -15,6 +24,7 @@ pub(crate) fn stake_of(key: ApiKey) -> Stake {
         | K::TxnOffsetCommit
         | K::EndTxn => Stake::Transaction,
         K::LeaveGroup => Stake::Departure,
+        K::ShareFetch | K::ShareAcknowledge => Stake::Share,
         K::JoinGroup
         | K::SyncGroup
         | K::ConsumerGroupHeartbeat
@@ -68,7 +78,24 @@ pub(crate) fn refusal_of(stake: Stake) -> Option<ServiceError> {
         Stake::None | Stake::Records => return None,
         Stake::Transaction => Kind::TransactionUnavailable,
         Stake::Group | Stake::Departure => Kind::Group(GroupError::NotAvailable),
+        // The client then opens a new session. After any other error it would skip an epoch.
+        Stake::Share => Kind::ShareSessionNotFound,
         Stake::Change => Kind::TimedOut,
     };
     Some(ServiceError::fixed(kind, "the request has waited too long at the broker; repeat it"))
+}
+
+/// The time for which the client of an administrative request waits, if the request names one.
+pub(crate) fn own_timeout(request: &ReceivedRequest) -> Option<Duration> {
+    let timeout_ms = match request.api.key {
+        ApiKey::CreateTopics => request.peek::<CreateTopicsRequest>()?.timeout_ms,
+        ApiKey::DeleteTopics => request.peek::<DeleteTopicsRequest>()?.timeout_ms,
+        ApiKey::CreatePartitions => request.peek::<CreatePartitionsRequest>()?.timeout_ms,
+        ApiKey::DeleteRecords => request.peek::<DeleteRecordsRequest>()?.timeout_ms,
+        ApiKey::AlterPartitionReassignments => {
+            request.peek::<AlterPartitionReassignmentsRequest>()?.timeout_ms
+        }
+        _ => return None,
+    };
+    (timeout_ms > 0).then(|| client_timeout(timeout_ms).max(CLIENT_WAIT_MIN))
 }

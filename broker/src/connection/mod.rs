@@ -363,6 +363,7 @@ async fn serve_halves(
     let usage = Arc::<ConnectionUsage>::default();
     let meter = service.quota_meter(usage.clone());
     let read = read::read_requests(service, input, info, outgoing, channel, meter);
+    let read = service.fence().pauses.with_grace(read);
     let write = write::write_responses(&service.metrics().kafka, output, queue);
     tokio::pin!(read, write);
     let (mut read, mut write) = (usage.timed(read), usage.timed(write));

@@ -7,7 +7,7 @@ use ottla_env::net::SocketReader;
 use ottla_model::ClientKey;
 use ottla_service::routing::client_zone::client_zone;
 use ottla_service::security::quotas::QuotaMeter;
-use ottla_service::{Caller, ClientChannel, Service};
+use ottla_service::{Caller, ClientChannel, Service, Stake};
 use ottla_wire::apis::{Api, ApiKind};
 use ottla_wire::frame::{FrameHead, FrameReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -65,7 +65,7 @@ pub(super) async fn read_requests(
     let mut half = ReadingHalf {
         service,
         frames,
-        timing: ReadTiming { found: Instant::now(), lost_sessions },
+        timing: ReadTiming::new(lost_sessions),
         client,
         info,
         outgoing: Some(outgoing),
@@ -124,6 +124,21 @@ struct ReadingHalf<'a> {
     unwritten: UnwrittenResponses,
     /// The number of pending Produce requests: their batches are in the buffer and not decided.
     pending_produces_watch: watch::Sender<usize>,
+}
+
+/// The places that a request holds until its response is ready or written.
+struct HeldPlaces {
+    in_flight: OwnedSemaphorePermit,
+    fetch_permit: Option<OwnedSemaphorePermit>,
+    /// Keeps an ended login alive.
+    grace: Option<OwnedSemaphorePermit>,
+}
+
+/// The facts about a request that the metrics of its response need.
+struct StartedRequest {
+    api: &'static str,
+    locality: &'static str,
+    arrival: Instant,
 }
 
 impl ReadingHalf<'_> {
@@ -191,9 +206,14 @@ impl ReadingHalf<'_> {
             receive::memory(self.service, &self.frames, self.client, reserved, &request).await?;
         let api = request.api.name;
         request.quotas = quotas;
-        let stake = stakes::stake_of(request.api.key);
+        if let Some(sender) = &mut request.sender {
+            let is_change = stakes::stake_of(request.api.key) != Stake::None;
+            sender.changer = is_change.then_some(self.client);
+        }
         let injected = injected_fault(self.service, request.api).await?;
-        let late = self.timing.check(self.service, self.frames.get_ref(), caller, stake)?;
+        self.timing.examine_pauses(self.service, &mut self.frames, self.client, bytes).await;
+        let late =
+            self.timing.check(self.service, self.frames.get_ref(), caller, &request, bytes)?;
         let is_alone = self.in_flight.available_permits() + 1 == limits::IN_FLIGHT_MAX;
         let grace =
             login.as_ref().filter(|_| is_alone).and_then(|it| it.grace_for(request.api.key));
@@ -210,7 +230,23 @@ impl ReadingHalf<'_> {
         let handler = forwarding::start(scope, late.or_else(|| refusal_of(injected)));
         let pending = with_effect(run_handler(&self.frames, kind, handler).await?, injected);
         self.channel.traffic.note_request(&self.info.caller);
+        if kind == ApiKind::Call {
+            // The client's next request follows this response, so a pause of the handler has not held it.
+            self.timing.examine_pauses(self.service, &mut self.frames, self.client, 0).await;
+        }
 
+        let places = HeldPlaces { in_flight, fetch_permit, grace };
+        self.queue_response(pending, kind, places, StartedRequest { api, locality, arrival }).await
+    }
+
+    /// Passes the response to a started request to the writing half.
+    async fn queue_response(
+        &mut self,
+        pending: PendingResponse,
+        kind: ApiKind,
+        HeldPlaces { in_flight, fetch_permit, grace }: HeldPlaces,
+        StartedRequest { api, locality, arrival }: StartedRequest,
+    ) -> Result<(), ConnectionEnd> {
         let watched =
             (kind == ApiKind::Produce).then(|| WatchedProduce::new(&self.pending_produces_watch));
         let until_ready = (fetch_permit, watched, grace);

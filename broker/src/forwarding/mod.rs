@@ -177,7 +177,7 @@ async fn answer(service: &Service, envelope: Envelope) -> Result<Bytes, RpcError
         return Err(RpcError::Refused(format!("{} is not forwarded", api.name)));
     }
     // The sender cannot tell that its client has left, so any pause makes the request late.
-    let is_late = service.fence().pauses.of_request(Instant::now()).is_some();
+    let is_late = service.fence().pauses.of_request(Instant::now(), None).is_some();
     let refusal = stakes::refusal_of(stakes::stake_of(api.key)).filter(|_| is_late);
     let answered = api::answer(service, &mut caller, request, refusal).await;
     answered.map_err(|error| RpcError::OutcomeUnknown(error.to_string()))

@@ -67,7 +67,8 @@ impl ReceivedRequest {
         caller.api = api.name;
         let request = request.with_body(frame)?;
         let group = group_of(api, version, &request.body);
-        Ok(Self { sender: Some(RequestSender { client: (&*caller).into(), group }), ..request })
+        let sender = RequestSender { client: (&*caller).into(), group, changer: None };
+        Ok(Self { sender: Some(sender), ..request })
     }
 
     /// A request without a header, in a version that is served.
@@ -145,6 +146,7 @@ impl ReceivedRequest {
     pub fn encoder(&self, service: &Service) -> ResponseEncoder {
         let Self { api, version, correlation_id, .. } = *self;
         let reporter = |sender| ErrorReporter { table: service.client_errors().clone(), sender };
+        let changer = self.sender.as_ref().and_then(|sender| sender.changer);
         ResponseEncoder {
             api,
             version,
@@ -152,6 +154,7 @@ impl ReceivedRequest {
             quotas: self.quotas.clone(),
             metrics: service.metrics().clone(),
             reporter: self.sender.clone().map(reporter),
+            refusals: changer.map(|client| (service.refusals().clone(), client)),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError as Kafka;
-use ottla_model::{TopicId, varint};
+use ottla_model::{ClientKey, TopicId, varint};
 use ottla_service::client_errors::{
     ClientErrorKey, ClientErrors, ErrorClient, ErrorPersistence, ErrorResource,
 };
@@ -46,6 +46,8 @@ impl<'a> ResponsePart<'a> {
 pub(crate) struct RequestSender {
     pub client: ErrorClient,
     pub group: ErrorResource,
+    /// Its client, if the request changes something.
+    pub changer: Option<ClientKey>,
 }
 
 /// Notes the errors of the response to one request.
@@ -85,6 +87,21 @@ impl ErrorReporter {
             ResponsePart::Group(name) => ErrorResource::named("group", name),
         }
     }
+}
+
+/// Whether a code says that this broker cannot serve a request at present.
+pub(super) fn is_refusal(code: i16) -> bool {
+    matches!(
+        Kafka::try_from_code(code),
+        Some(
+            Kafka::RequestTimedOut
+                | Kafka::NotEnoughReplicas
+                | Kafka::NotLeaderOrFollower
+                | Kafka::KafkaStorageError
+                | Kafka::CoordinatorNotAvailable
+                | Kafka::CoordinatorLoadInProgress
+        )
+    )
 }
 
 /// `None` for a success, for a step of a protocol, and for a login's errors, which the end of its connection reports.

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, Encodable};
+use ottla_model::ClientKey;
+use ottla_service::late_requests::{ChangeOutcome, RefusalMeter};
 use ottla_service::security::quotas::QuotaTicket;
 use ottla_service::{Caller, FetchOptions, ServiceError};
 use ottla_storage::budget::Reservation;
@@ -14,7 +16,7 @@ use ottla_wire::fetch_response::FetchResponse;
 use ottla_wire::response::{EncodeError, Frame};
 use ottla_wire::share_fetch_response::SharedRecords;
 
-use super::reported_errors::{ErrorReporter, ResponsePart, ResponsePartError};
+use super::reported_errors::{ErrorReporter, ResponsePart, ResponsePartError, is_refusal};
 use super::{CloseConnection, ResponseMemory};
 use crate::errors;
 
@@ -96,6 +98,8 @@ pub(crate) struct ResponseEncoder {
     pub(super) quotas: Option<Arc<QuotaTicket>>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) reporter: Option<ErrorReporter>,
+    /// `None` for a request that changes nothing.
+    pub(super) refusals: Option<(Arc<RefusalMeter>, ClientKey)>,
 }
 
 impl ResponseEncoder {
@@ -174,13 +178,20 @@ impl ResponseEncoder {
     /// Counts the errors of a response, or of a part of one, in the metrics and for its client.
     pub fn count_errors(&self, response: &dyn ErrorCodes) {
         let mut has_errors = false;
+        let mut outcome = ChangeOutcome::Decided;
         response.for_each_code(&mut |code| {
             if code != 0 {
                 let error = errors::label(code);
                 self.metrics.kafka.errors.with([self.api.name, &error]).inc();
                 has_errors = true;
+                if is_refusal(code) {
+                    outcome = ChangeOutcome::Refused;
+                }
             }
         });
+        if let Some((meter, client)) = &self.refusals {
+            meter.note(*client, outcome);
+        }
         if has_errors {
             self.report_errors(response);
         }

@@ -9,6 +9,8 @@ use kafka_protocol::messages::txn_offset_commit_request::{
 };
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
+use ottla_control_api::TransactionControl as _;
+use ottla_format::command::TransactionRef;
 use ottla_wire::batch::{check, walk};
 use ottla_wire::codec::TOPIC_ID;
 use uuid::Uuid;
@@ -164,6 +166,45 @@ async fn an_aborted_transaction_is_listed_with_its_first_offset_by_every_fetch_t
     assert_eq!(content(&writer.read(0).await), (vec![0, 2, 3, 5, 6, 8], vec![3]));
     assert_eq!(content(&writer.read(5).await), (vec![5, 6, 8], vec![3]));
     assert_eq!(content(&writer.read(6).await), (vec![6, 8], vec![]));
+}
+
+#[tokio::test]
+async fn a_commit_after_the_time_out_of_its_transaction_is_fenced() {
+    let world = World::start().await;
+    let mut writer = Writer::start(&world).await;
+    let commit = |(producer, epoch): (ProducerId, i16)| {
+        EndTxnRequest::default()
+            .with_transactional_id(id())
+            .with_producer_id(producer)
+            .with_producer_epoch(epoch)
+            .with_committed(true)
+    };
+    let without_records = writer.client.call(5, &commit(writer.producer)).await;
+    assert_eq!(without_records.error_code, Kafka::InvalidTxnState.code());
+    writer.write().await;
+    let open = world.control.transaction("x".into()).await.unwrap().unwrap().summary;
+    let open = TransactionRef { producer: open.producer, started: open.started };
+    world.control.abort_transactions(vec![open]).await.unwrap();
+    for version in [3, 5] {
+        let refused = writer.client.call(version, &commit(writer.producer)).await;
+        assert_eq!(refused.error_code, Kafka::ProducerFenced.code(), "version {version}");
+    }
+}
+
+#[tokio::test]
+async fn a_description_of_another_kind_names_the_groups_own() {
+    let world = World::start().await;
+    let mut client = world.client().await;
+    create(&mut client, "t").await;
+    let offsets = vec![ottla_service::PartitionsOf::new("t".to_owned(), [(0, 0)])];
+    world.broker.service().reset_offsets(&crate::testing::caller(), "g", offsets).await.unwrap();
+    let groups = vec![group(), GroupId("none".into())];
+    let described =
+        client.call(1, &ShareGroupDescribeRequest::default().with_group_ids(groups)).await;
+    let texts = described.groups.iter().map(|one| one.error_message.as_deref().unwrap_or_default());
+    let expected =
+        ["Group g is not a share group. It is a classic group.", "Group none not found."];
+    assert_eq!(Vec::from_iter(texts), expected);
 }
 
 #[tokio::test]

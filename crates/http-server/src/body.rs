@@ -132,11 +132,13 @@ pub struct BodyChunks {
     caller: HttpCaller,
     /// The start of the present wait, which a cancelled call leaves behind.
     silent_since: Option<Instant>,
+    /// A chunk that waits for the test whether its client has left.
+    unchecked: Option<Bytes>,
 }
 
 impl BodyChunks {
     pub(crate) fn new(body: PendingBody, caller: HttpCaller) -> Self {
-        Self { body, caller, silent_since: None }
+        Self { body, caller, silent_since: None, unchecked: None }
     }
 
     /// The next bytes; `None` at the end, and after an error. Cancel safe.
@@ -145,9 +147,26 @@ impl BodyChunks {
     /// When the client is silent for long or breaks off, its login ends, or the node stops or was paused.
     #[compiled_once]
     pub async fn next(&mut self) -> Option<HttpResult<Bytes>> {
-        if self.body.is_empty() {
-            return None;
+        let chunk = self.next_in_time().await;
+        if chunk.is_err() {
+            self.body.incoming = None;
+            self.unchecked = None;
         }
+        chunk.transpose()
+    }
+
+    async fn next_in_time(&mut self) -> HttpResult<Option<Bytes>> {
+        if self.unchecked.is_none() {
+            if self.body.is_empty() {
+                return Ok(None);
+            }
+            self.unchecked = self.receive().await?;
+        }
+        self.caller.check_lateness().await?;
+        Ok(self.unchecked.take())
+    }
+
+    async fn receive(&mut self) -> HttpResult<Option<Bytes>> {
         let activity = Arc::clone(&self.body.activity);
         let deadline = *self.silent_since.get_or_insert_with(Instant::now) + STREAM_SILENCE_MAX;
         let chunk = tokio::select! {
@@ -155,11 +174,7 @@ impl BodyChunks {
             end = activity.until_ended() => Err(end.into()),
             chunk = timeout_at(deadline, self.body.next_chunk()) => chunk.map_err(too_slow).flatten(),
         };
-        let chunk = chunk.and_then(|chunk| self.caller.check_lateness().map(|()| chunk));
         self.silent_since = None;
-        if chunk.is_err() {
-            self.body.incoming = None;
-        }
-        chunk.transpose()
+        chunk
     }
 }

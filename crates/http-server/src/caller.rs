@@ -64,13 +64,13 @@ impl HttpCaller {
         &self.0.port.memory
     }
 
-    pub(crate) fn arrival(&self) -> RequestArrival {
-        self.0.arrival
+    pub(crate) fn arrival(&self) -> &RequestArrival {
+        &self.0.arrival
     }
 
-    /// Refuses a request that may have waited through a long pause.
-    pub(crate) fn check_lateness(&self) -> HttpResult<()> {
-        self.0.arrival.check(self.0.port.service.fence())
+    /// Refuses a request whose client has left during a pause.
+    pub(crate) async fn check_lateness(&self) -> HttpResult<()> {
+        self.0.arrival.check(&self.0.port.service, self.key()).await
     }
 }
 

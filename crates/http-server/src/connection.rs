@@ -14,7 +14,7 @@ use hyper::body::{Frame, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use ottla_env::net::Socket;
+use ottla_env::net::{Socket, SocketWriter};
 use ottla_model::{ClientKey, Principal};
 use ottla_telemetry::metrics::Counter;
 use parking_lot::Mutex;
@@ -23,6 +23,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::activity::{BusyGuard, ConnectionActivity};
 use crate::credentials::HttpPeer;
 use crate::dispatch::{ClientResponse, HttpConnection, HttpPort};
+use crate::lateness::SharedReader;
 use crate::limits::HEAD_BYTES_MAX;
 
 /// Serves a connection until it closes. After an end of its activity it finishes the present request.
@@ -43,8 +44,11 @@ pub(crate) async fn serve(
     };
     let api = port.api.info.name;
     let metrics = port.service.metrics().http();
+    let (input, output) = socket.into_split();
+    let input = Arc::new(Mutex::new(input));
     let socket = WatchedSocket {
-        socket,
+        input: Arc::clone(&input),
+        output,
         activity: Arc::clone(&activity),
         is_blocked: false,
         received: metrics.received_bytes.with([api]),
@@ -54,7 +58,7 @@ pub(crate) async fn serve(
     let anonymous = port.service.local_caller(Principal::anonymous(), client, &client_id);
     let counted = Mutex::default();
     let connection =
-        Arc::new(HttpConnection { port, peer, activity, anonymous, lost_sessions, counted });
+        Arc::new(HttpConnection { port, peer, activity, anonymous, lost_sessions, input, counted });
     tokio::select! {
         biased;
         () = until_untrusted(&connection) => Err("its certificate is no longer trusted".to_owned()),
@@ -128,7 +132,8 @@ impl hyper::body::Body for WatchedBody {
 
 /// A socket that counts its bytes, and notes when its writes make no progress.
 struct WatchedSocket {
-    socket: Socket,
+    input: SharedReader,
+    output: SocketWriter,
     activity: Arc<ConnectionActivity>,
     is_blocked: bool,
     received: Counter,
@@ -154,12 +159,12 @@ impl WatchedSocket {
 
 impl AsyncRead for WatchedSocket {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
+        ready!(Pin::new(&mut *self.input.lock()).poll_read(context, buffer))?;
         self.received.add((buffer.filled().len() - before) as u64);
         self.activity.note_read();
         Poll::Ready(Ok(()))
@@ -172,7 +177,7 @@ impl AsyncWrite for WatchedSocket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.socket).poll_write(context, bytes);
+        let polled = Pin::new(&mut self.output).poll_write(context, bytes);
         self.watch_write(polled)
     }
 
@@ -181,7 +186,7 @@ impl AsyncWrite for WatchedSocket {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.socket).poll_write_vectored(context, slices);
+        let polled = Pin::new(&mut self.output).poll_write_vectored(context, slices);
         self.watch_write(polled)
     }
 
@@ -191,12 +196,12 @@ impl AsyncWrite for WatchedSocket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut self.socket).poll_flush(context);
+        let polled = Pin::new(&mut self.output).poll_flush(context);
         self.watch(polled)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut self.socket).poll_shutdown(context);
+        let polled = Pin::new(&mut self.output).poll_shutdown(context);
         self.watch(polled)
     }
 }

@@ -21,7 +21,7 @@ use crate::caller::HttpCaller;
 use crate::credentials::HttpPeer;
 use crate::error::{HttpError, HttpResponse, HttpResult};
 use crate::gate::{GateRequest, HttpGate};
-use crate::lateness::RequestArrival;
+use crate::lateness::{RequestArrival, SharedReader, has_lost_session};
 use crate::limits::{QUOTA_WAIT_MAX, REQUEST_QUOTA_WAIT_MAX};
 use crate::media;
 use crate::memory::HttpMemory;
@@ -51,6 +51,7 @@ pub(crate) struct HttpConnection {
     pub anonymous: Caller,
     /// The sessions that the broker had lost when it accepted the connection.
     pub lost_sessions: u64,
+    pub input: SharedReader,
     /// Its place among the connections of the namespace of its last request.
     pub counted: Mutex<Option<CountedHttpConnection>>,
 }
@@ -70,7 +71,7 @@ pub(crate) struct ClientResponse {
 impl HttpConnection {
     pub async fn answer(&self, request: Request<Incoming>) -> ClientResponse {
         let began = Instant::now();
-        let arrival = RequestArrival { found: began, lost_sessions: self.lost_sessions };
+        let arrival = RequestArrival::new(self.lost_sessions, Arc::clone(&self.input));
         let (head, body) = request.into_parts();
         let body = PendingBody::new(body, Arc::clone(&self.activity));
         let awaits_continue = head.headers.contains_key(header::EXPECT);
@@ -106,7 +107,8 @@ impl HttpConnection {
                 refusal.response(error_type)
             }
         };
-        let mut is_last = is_over_limit || arrival.is_of_lost_session(self.port.service.fence());
+        let mut is_last =
+            is_over_limit || has_lost_session(self.port.service.fence(), self.lost_sessions);
         if let Some(unread) = self.activity.take_unread() {
             is_last |= awaits_continue || !Box::pin(discard(unread)).await;
         }
@@ -228,7 +230,7 @@ impl HttpConnection {
         let is_read = route.method == Method::GET && caller.login.is_some();
         let handling = async {
             match route.changes_state {
-                true => caller.arrival().unless_late(service.fence(), handler(request)).await,
+                true => caller.arrival().unless_late(service, caller.key(), handler(request)).await,
                 false => handler(request).await,
             }
         };

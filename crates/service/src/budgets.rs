@@ -32,6 +32,9 @@ pub struct Budgets {
     pub fetch_passes: Budget,
     /// Large responses that clients have not read yet.
     pub responses: Budget,
+    /// Bytes that connections have read ahead after a pause. Nobody waits for this budget: without room, the requests
+    /// of the pause are refused.
+    pub backlogs: Budget,
 }
 
 /// The metrics of a budget with this name.
@@ -49,7 +52,13 @@ impl Budgets {
         let shown_as = |name, waited| shown_as(metrics, name, waited);
         let of_requests =
             |name, bytes| Budget::new(bytes, shown_as(name, &metrics.kafka.request_wait));
+        let backlogs_bytes = memory_limits::BACKLOGS_BYTES.at(edge.memory);
         Self {
+            backlogs: Budget::with_client_max(
+                backlogs_bytes,
+                backlogs_bytes / 2,
+                shown_as("backlogs", &metrics.kafka.request_wait),
+            ),
             requests: of_requests("requests", memory_limits::REQUESTS_BYTES.at(edge.memory)),
             calls: of_requests("calls", memory_limits::CALLS_BYTES.at(edge.memory)),
             decoded_calls: of_requests(

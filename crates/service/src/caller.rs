@@ -54,12 +54,23 @@ pub struct Caller {
 pub struct RequestOrigin {
     /// The last time at which its connection had nothing to read. It arrived then or later, unless the broker was paused.
     pub found: Instant,
+    /// Its wait through a pause of the broker, before it was read.
+    pub paused: Option<PausedWait>,
     /// Whether its client has closed the connection.
     pub peer_close: PeerClose,
     /// The broker's registration when it was read.
     pub author: BrokerAuthor,
     /// The state that it changes.
     pub stake: Stake,
+}
+
+/// The wait of a request that may have arrived while the broker was paused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PausedWait {
+    /// The begin of the pause.
+    pub since: Instant,
+    /// The client may have left unseen: the request's own time-out has passed, or a full socket may hide its close.
+    pub may_be_over: bool,
 }
 
 /// The state that a request changes.
@@ -75,6 +86,8 @@ pub enum Stake {
     Departure,
     /// A group's members or offsets.
     Group,
+    /// The deliveries of a share group. Its client counts the request in its session, also after an error.
+    Share,
     /// Any other state.
     Change,
 }

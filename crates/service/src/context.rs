@@ -1,7 +1,7 @@
 //! The services of a broker.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use ottla_control_api::{
     AuthorSource, BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _,
@@ -11,6 +11,7 @@ use ottla_env::{Clock, Random, delay};
 use ottla_format::feature_level::{EVEN_LEADERS_FROM, INLINE_FROM, LONG_INLINE_FROM};
 use ottla_format::state::inline_length_max;
 use ottla_groups::GroupCoordinator;
+use ottla_groups::streams::ChangelogEnds;
 use ottla_model::{BrokerAuthor, TopicId};
 use ottla_storage::view::View;
 use ottla_storage::write::{BatchWriter, InlineAccess, RouteNeed};
@@ -24,7 +25,7 @@ use crate::checked_holders::CheckedHolders;
 use crate::cluster_settings::ClusterSettings;
 use crate::denied_sequences::DeniedSequences;
 use crate::inline_terms::InlineTerms;
-use crate::late_requests::FencedControl;
+use crate::late_requests::{FencedControl, RefusalMeter, SeenEntries};
 use crate::limits;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
@@ -54,8 +55,10 @@ pub struct Context {
     pub pushed_metrics: PushedMetrics,
     /// The group coordinator.
     pub groups: GroupCoordinator,
+    pub(crate) changelog_ends: Arc<ChangelogEnds>,
     /// The memory of requests and responses.
     pub budgets: Budgets,
+    pub(crate) refusals: Arc<RefusalMeter>,
     /// The wall clock.
     pub clock: Clock,
     pub random: Random,
@@ -70,8 +73,7 @@ pub(crate) struct ProducerServices {
     pub denied: DeniedSequences,
     pub reports: ProducerReports,
     pub holders: CheckedHolders,
-    /// The last log entry of a reply about a transaction.
-    pub seen: AtomicU64,
+    pub seen: SeenEntries,
 }
 
 impl Context {

@@ -20,9 +20,9 @@
 //! | `partition_reader` | the reads of operations, over all topics |
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
 //! | [`routing`] | the broker that a client should use |
-//! | [`late_requests`], `pauses` | requests that their clients have given up; pauses of this process |
 //! | `namespace_order` | the wait of a namespace's data for the security tables |
 //! | `producer_ids`, `denied_sequences`, `checked_holders`, `record_check`, [`registration`] | services with one task each |
+//! | [`late_requests`] | requests that their clients have given up; pauses of this process |
 //! | [`client_errors`] | the errors and throttles that clients keep getting |
 //! | [`injected_faults`] | the faults that tests ask for |
 //! | [`stop`] | the phases of a stop |
@@ -45,7 +45,6 @@ mod namespace_order;
 mod offsets_topic;
 mod options;
 mod partition_reader;
-mod pauses;
 mod producer_ids;
 mod producer_reports;
 pub mod pushed_metrics;

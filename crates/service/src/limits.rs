@@ -283,26 +283,14 @@ pub const METRICS_PER_PUSH_MAX: usize = 10_000;
 
 // ---- Life of the broker ------------------------------------------------------------------------
 
-/// Renewals of a session within its length: two may be lost.
-pub const RENEWALS_PER_SESSION: u32 = 3;
+/// Renewals of a session within its length. With the default length, a broker keeps its session through a pause of 8 s.
+pub const RENEWALS_PER_SESSION: u32 = 12;
 
-/// A failed renewal is repeated after this part of the time between two renewals.
-pub const RENEWAL_RETRIES_PER_PERIOD: u32 = 10;
+/// A renewal without a reply ends after this part of a session, so two may be lost.
+pub const RENEWAL_WAITS_PER_SESSION: u32 = 3;
 
-/// A broker notes at this interval that it runs.
-pub const PULSE_INTERVAL: Duration = Duration::from_millis(250);
-
-/// A broker that has not run for this long was paused. No client gives up a request earlier.
-pub const PAUSE_MIN: Duration = Duration::from_secs(1);
-
-/// Idempotent batches that have waited through such a pause are refused. A repetition is safe, and a late copy is not.
-pub const IDEMPOTENT_PAUSE_MAX: Duration = Duration::from_secs(2);
-
-/// A request that is found within this time after a pause may have arrived during it.
-pub const PAUSE_BACKLOG: Duration = Duration::from_millis(250);
-
-/// A gap in the pulse of this length extends the pause in whose backlog it begins. It exceeds [`PULSE_INTERVAL`].
-pub const STALL_MIN: Duration = Duration::from_millis(300);
+/// A failed renewal is repeated after this part of a session.
+pub const RENEWAL_RETRIES_PER_SESSION: u32 = 30;
 
 /// The pause between two looks at the access to the store, and between the probes of a broker that has lost it.
 pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);

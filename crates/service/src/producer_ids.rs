@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use ottla_control_api::{AuthorSource, CallError, OpError, ProducerIdAllocation, retry};
+use ottla_control_api::{AuthorSource, CallError, OpError, ProducerIdAllocation};
 use ottla_env::{Random, compiled_once};
 use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences, SkippedSequences};
 use ottla_model::ProducerId;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 
 /// Why no id could be assigned.
@@ -83,7 +84,7 @@ impl ProducerIds {
             let (author, count) = (self.author.author(), limits::PRODUCER_ID_BLOCK);
             self.control.allocate_producer_ids(AllocateProducerIds { author, count })
         };
-        let first = retry(&self.random, Some(deadline), allocate).await?;
+        let first = retry(&self.random, deadline, allocate).await?;
         let end = first.0.saturating_add(limits::PRODUCER_ID_BLOCK.into());
         *block = Some(ProducerIdBlock { unused: first.0.saturating_add(1)..end, allocated: now });
         Ok(first)
@@ -96,6 +97,6 @@ impl ProducerIds {
             let command = SkipSequences { author: self.author.author(), skipped: skipped.clone() };
             self.control.skip_sequences(command)
         };
-        Ok(retry(&self.random, Some(deadline), skip).await?)
+        Ok(retry(&self.random, deadline, skip).await?)
     }
 }

@@ -120,7 +120,9 @@ pub(crate) async fn hold_session(
     renewed: &watch::Sender<Instant>,
     fenced_elsewhere: impl Future<Output = ()>,
 ) {
-    let period = Duration::from_millis(registration.session_ms) / limits::RENEWALS_PER_SESSION;
+    let session = Duration::from_millis(registration.session_ms);
+    let period = session / limits::RENEWALS_PER_SESSION;
+    let wait_max = session / limits::RENEWAL_WAITS_PER_SESSION;
     let mut fenced_elsewhere = pin!(fenced_elsewhere);
     let view = view.filter(|_| registration.author.broker.is_automatic());
     let (mut pause, mut newest) = (period, registration.author.epoch);
@@ -138,10 +140,10 @@ pub(crate) async fn hold_session(
             () = ottla_env::delay(pause) => {}
         }
         // An overdue broker refuses work, so a renewal has to follow an election closely.
-        pause = period / limits::RENEWAL_RETRIES_PER_PERIOD;
+        pause = session / limits::RENEWAL_RETRIES_PER_SESSION;
         let began = Instant::now();
         // One call that hangs must not cost the renewals after it.
-        match timeout(period, sessions.renew_session(registration.author)).await {
+        match timeout(wait_max, sessions.renew_session(registration.author)).await {
             Ok(Ok(_)) => {
                 renewed.send_replace(began);
                 pause = period;

@@ -57,6 +57,7 @@ fault_kinds! {
     HistoryDiverged = "history_diverged", "the history has diverged from the bucket";
     MissingObjects = "missing_objects", "live objects are missing from the bucket";
     SteppedAside = "stepped_aside", "the broker has stepped aside";
+    RefusesRequests = "refuses_requests", "the broker refuses most changes";
     NoSession = "no_session", "the broker has no session";
     NoLeader = "no_leader", "the node has no contact with a leader";
     WatchBehind = "watch_behind", "the broker's view of the metadata is behind";

@@ -150,6 +150,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         !self.buffer.is_empty()
     }
 
+    /// The number of those bytes.
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     /// The number of received bytes of the frame behind `head`.
     pub fn received(&self, head: FrameHead) -> usize {
         self.buffer.len().saturating_sub(LENGTH_BYTES).min(head.length)
@@ -195,6 +200,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// The socket.
     pub fn get_ref(&self) -> &R {
         &self.io
+    }
+
+    /// The socket, for reads that keep its bytes.
+    pub fn get_mut(&mut self) -> &mut R {
+        &mut self.io
     }
 
     /// Moves the received bytes into a larger allocation, at most that of the `whole` frame.

@@ -39,16 +39,23 @@ const NO: &[u8] = &[0];
 pub type VouchedBrokers = Box<dyn Fn() -> Option<Arc<[BrokerInfo]>> + Send + Sync>;
 
 /// This broker as a witness for others.
-struct BrokerWitness {
-    store: Arc<StoreAccess>,
-    brokers: VouchedBrokers,
+pub struct WitnessFacts {
+    /// Its access to the store.
+    pub store: Arc<StoreAccess>,
+    /// Its brokers.
+    pub brokers: VouchedBrokers,
+    /// Whether it refuses most changes of its own clients. It then cannot write for those of another broker.
+    pub is_refusing: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 #[async_trait]
-impl WitnessService for BrokerWitness {
+impl WitnessService for WitnessFacts {
     async fn witness(&self, _: &PeerNode, question: Bytes) -> Result<Bytes, RpcError> {
         match &question[..] {
-            CAN_WRITE => Ok(Bytes::from_static(if self.store.vouch().await { YES } else { NO })),
+            CAN_WRITE => {
+                let can_write = !(self.is_refusing)() && self.store.vouch().await;
+                Ok(Bytes::from_static(if can_write { YES } else { NO }))
+            }
             HAS_SESSION => {
                 let brokers = (self.brokers)().map(|all| QueryResult::Brokers(all.to_vec()));
                 Ok(brokers.map(|brokers| brokers.encode().into()).unwrap_or_default())
@@ -60,8 +67,8 @@ impl WitnessService for BrokerWitness {
 
 impl ZoneMember {
     /// Answers the questions of other brokers from now on.
-    pub fn offer_witness(&self, store: Arc<StoreAccess>, brokers: VouchedBrokers) {
-        self.services.offer_witness(Arc::new(BrokerWitness { store, brokers }));
+    pub fn offer_witness(&self, facts: WitnessFacts) {
+        self.services.offer_witness(Arc::new(facts));
     }
 
     /// Whether one of these brokers can write to the store. Each may send a probe for it.

@@ -36,6 +36,10 @@ fn member(id: i32) -> (ZoneMember, BrokerInfo) {
     (ZoneMember { broker: BrokerId(id), az: Az(String::new()), peers, services }, info)
 }
 
+fn facts(store: Arc<StoreAccess>, brokers: VouchedBrokers) -> WitnessFacts {
+    WitnessFacts { store, brokers, is_refusing: Box::new(|| false) }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_refused_denied_or_hanging_put_raises_a_doubt_that_a_probe_ends() {
     for fault in [WriteFault::Refused, WriteFault::Denied, WriteFault::AnswerLost] {
@@ -81,7 +85,7 @@ async fn a_witness_probes_once_for_all_who_ask_and_does_not_vouch_for_a_slow_sto
     let _network = network.enter();
     let ((asking, _), (witness, info), (_, without_service)) = (member(1), member(2), member(3));
     let (store, access) = access();
-    witness.offer_witness(access, Box::new(|| None));
+    witness.offer_witness(facts(access, Box::new(|| None)));
     let asked = [without_service, info];
     let answers = tokio::join!(asking.any_can_write(&asked), asking.any_can_write(&asked));
     assert_eq!((answers, store.puts().len()), ((true, true), 1));
@@ -96,8 +100,8 @@ async fn only_a_witness_with_a_session_names_its_brokers() {
     let network = TestNetwork::default();
     let _network = network.enter();
     let ((asking, _), without, with) = (member(1), member(2), member(3));
-    without.0.offer_witness(access().1, Box::new(|| None));
-    with.0.offer_witness(access().1, Box::new(|| Some([broker(7, "c")].into())));
+    without.0.offer_witness(facts(access().1, Box::new(|| None)));
+    with.0.offer_witness(facts(access().1, Box::new(|| Some([broker(7, "c")].into()))));
     let (asked, within) = ([without.1, with.1], Duration::from_secs(1));
     assert_eq!(asking.brokers_of_any_with_session(&asked[..1], within).await, None);
     let brokers = asking.brokers_of_any_with_session(&asked, within).await;

@@ -1,8 +1,9 @@
 //! One connection: its two directions, together or apart.
 
+use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
@@ -23,6 +24,8 @@ pub struct Socket {
 pub struct SocketReader {
     kind: ReaderKind,
     peer_close: PeerClose,
+    /// The chunks that [`SocketReader::poll_read_ahead`] has received. None is empty.
+    ahead: VecDeque<VecDeque<u8>>,
 }
 
 #[derive(Debug)]
@@ -93,7 +96,7 @@ impl Socket {
 
 impl SocketReader {
     fn new(kind: ReaderKind) -> Self {
-        Self { kind, peer_close: PeerClose::default() }
+        Self { kind, peer_close: PeerClose::default(), ahead: VecDeque::new() }
     }
 
     /// The peer's close, as a read or [`SocketReader::closed_by_peer`] has found it.
@@ -126,6 +129,9 @@ impl SocketReader {
 
     /// Whether bytes of a peer that has closed its side are still to be read.
     pub async fn has_unread(&self) -> bool {
+        if !self.ahead.is_empty() {
+            return true;
+        }
         match &self.kind {
             ReaderKind::Tcp(half) => matches!(half.as_ref().peek(&mut [0]).await, Ok(1..)),
             ReaderKind::Simulated(reader) => reader.lock().has_unread(),
@@ -151,11 +157,30 @@ impl SocketReader {
             ReaderKind::Layer(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
-}
 
-impl AsyncRead for SocketReader {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
+    /// Receives up to `bytes_max` bytes, and keeps them for later reads. Returns their number, which is 0 once the peer
+    /// has closed its side or the connection has failed.
+    ///
+    /// A peer's close waits behind the bytes that a full socket has not accepted, so only reading reveals it.
+    pub fn poll_read_ahead(&mut self, context: &mut Context<'_>, bytes_max: usize) -> Poll<usize> {
+        let mut chunk = vec![0; bytes_max];
+        let mut buffer = ReadBuf::new(&mut chunk);
+        // The next read reports the end of a failed connection.
+        drop(ready!(self.poll_receive(context, &mut buffer)));
+        let received = buffer.filled();
+        if !received.is_empty() {
+            self.ahead.push_back(received.to_vec().into());
+        }
+        Poll::Ready(received.len())
+    }
+
+    /// The bytes that were read ahead and not yet read.
+    pub fn bytes_ahead(&self) -> usize {
+        self.ahead.iter().map(VecDeque::len).sum()
+    }
+
+    fn poll_receive(
+        &mut self,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
@@ -172,6 +197,23 @@ impl AsyncRead for SocketReader {
             self.peer_close.note();
         }
         read
+    }
+}
+
+impl AsyncRead for SocketReader {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Some(chunk) = self.ahead.front_mut() else { return self.poll_receive(context, buffer) };
+        let count = chunk.len().min(buffer.remaining());
+        buffer.put_slice(&chunk.make_contiguous()[..count]);
+        chunk.drain(..count);
+        if chunk.is_empty() {
+            self.ahead.pop_front();
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

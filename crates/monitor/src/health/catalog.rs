@@ -55,6 +55,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("no_leader", Warning, "ottla quorum status"),
     ("no_session", Warning, "ottla quorum status"),
     ("stepped_aside", Warning, "ottla object-store check"),
+    ("refuses_requests", Warning, "ottla doctor"),
     ("store_errors", Warning, "ottla object-store check"),
     ("archive_behind", Warning, "ottla object-store check"),
     ("disk_slow", Warning, "ottla quorum status"),

@@ -23,6 +23,7 @@ fn stops_node(kind: FaultKind) -> bool {
         | FaultKind::StoreSlow
         | FaultKind::StoreFull
         | FaultKind::BucketUnproven
+        | FaultKind::RefusesRequests
         | FaultKind::ArchiveBehind => false,
         // The node still serves.
         FaultKind::MissingObjects

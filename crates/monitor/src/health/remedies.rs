@@ -42,7 +42,12 @@ pub(super) fn remedy(kind: FaultKind) -> &'static str {
         FaultKind::MissingObjects => {
             "list them with `ottla fsck`, and put them back from a copy or an earlier version"
         }
-        FaultKind::SteppedAside => "restore its access to the store; it returns by itself",
+        FaultKind::SteppedAside => {
+            "mend the cause, usually its access to the store; it returns by itself"
+        }
+        FaultKind::RefusesRequests => {
+            "mend the other findings first, then check this node's CPU limit and its log"
+        }
         FaultKind::NoSession | FaultKind::NoLeader => {
             "check that a majority of the controllers runs, and that this node reaches them"
         }

@@ -1,7 +1,7 @@
 //! The stored configs of brokers and subscriptions; below feature level 15 also those of groups.
 
 use ottla_authorizer::AuditEntry;
-use ottla_control_api::{ControlPlane, OpError, retry};
+use ottla_control_api::{ControlPlane, OpError};
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs, EntityKind, entity_configs_bytes};
 use ottla_format::feature_level::EXPECTED_CONFIGS_FROM;
 use ottla_format::limits::ENTITY_CONFIGS_BYTES_MAX;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::topic::has_level;
 use super::values::ConfigChanges;
 use crate::context::Context;
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -49,7 +50,7 @@ impl EditOutcome {
 pub(crate) async fn set_configs(context: &Context) -> Result<EntityConfigs, Kind> {
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
     let ask = || context.control.entity_configs();
-    let found = retry(&context.random, Some(deadline), ask).await;
+    let found = retry(&context.random, deadline, ask).await;
     found.map_err(|error| Kind::of_change(&error))
 }
 
@@ -65,7 +66,7 @@ pub(crate) async fn change_entity(
     check_room(set_configs(context).await?, &command)?;
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
     let call = || control.change_entity_configs(command.clone());
-    match retry(&context.random, Some(deadline), call).await {
+    match retry(&context.random, deadline, call).await {
         Ok(true) => {
             // Otherwise the next look has it.
             let _ = context.read_cluster_settings().await;

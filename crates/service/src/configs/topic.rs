@@ -11,7 +11,7 @@ use ottla_control_api::topic_configs::{
     TAG_PREFIX, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{CallErrorKind, ClusterTopic, MirrorConfigs, retry};
+use ottla_control_api::{CallErrorKind, ClusterTopic, MirrorConfigs};
 use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::limits::{CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX};
 use ottla_model::FeatureLevel;
@@ -22,6 +22,7 @@ use super::values::{
     SOURCE_TOPIC, number_of,
 };
 use crate::context::Context;
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -134,7 +135,7 @@ pub(crate) async fn has_level(
         return Ok(true);
     }
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-    match retry(&context.random, Some(deadline), || context.control.feature_level()).await {
+    match retry(&context.random, deadline, || context.control.feature_level()).await {
         Ok(level) => Ok(level >= wanted),
         // The leader is too old to know the query.
         Err(error) if error.kind() == CallErrorKind::Internal => Ok(false),

@@ -40,6 +40,7 @@ use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{AuthorSource, BrokerInfo, ControlPlane, Registration, retry};
 use ottla_env::{Clock, Random, StoppableTask, VitalTasks, compiled_once};
 use ottla_format::command::RegisterBroker;
+use ottla_groups::streams::ChangelogEnds;
 use ottla_groups::{AliasedTopics, GroupCoordinator, GroupMemory, GroupSurroundings};
 use ottla_model::{BrokerAuthor, ClusterId, ProcessNonce};
 use ottla_object_io::Store;
@@ -58,6 +59,7 @@ use self::tasks::{detect_faults, load_groups, peer_watches, refresh_settings};
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
+use crate::late_requests::{Pauses, SeenEntries};
 use crate::limits;
 use crate::namespace_order::NamespaceOrder;
 use crate::options::BrokerOptions;
@@ -189,7 +191,7 @@ impl RegisteredService {
             .zone
             .clone()
             .map(|member| peer_watches(member, &context, store, session.author()));
-        let fence = session.request_fence();
+        let fence = session.request_fence(context.producers.seen.pauses().clone());
         let detection =
             detect_faults(context.clone(), fence.clone(), session.renewed(), session_length, peers);
         drop(vital.spawn("the fault detector", detection));
@@ -369,6 +371,7 @@ fn context(
     let mut placements = Placements::new(own);
     placements.listeners.clone_from(&options.listeners);
     let (seen, cut_off) = (view.clone(), placements.cut_off.clone());
+    let changelog_ends = Arc::<ChangelogEnds>::default();
     let groups = GroupCoordinator::new(
         parts.control.clone(),
         author.clone(),
@@ -377,6 +380,7 @@ fn context(
             topics: Arc::new(AliasedTopics {
                 view: view.clone(),
                 store: parts.security.store.clone(),
+                changelog_ends: changelog_ends.clone(),
             }),
         },
         parts.random.clone(),
@@ -402,12 +406,14 @@ fn context(
             ids: ProducerIds::new(control.clone(), author, random.clone()),
             denied: Default::default(),
             reports: ProducerReports::default(),
-            seen: Default::default(),
+            seen: SeenEntries::new(Pauses::default()),
             holders: Default::default(),
         },
         pushed_metrics: PushedMetrics::new(control, parts.metrics.clone()),
         groups,
         budgets: Budgets::new(&options.edge, &parts.metrics),
+        refusals: Arc::default(),
+        changelog_ends,
         options,
         clock: parts.clock.clone(),
         random,

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use ottla_control_api::AuthorSource;
-use ottla_storage::witness::StoreAccess;
+use ottla_storage::witness::{StoreAccess, WitnessFacts};
 use ottla_storage::zone::ZoneMember;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -23,12 +24,17 @@ pub(super) fn peer_watches(
     author: AuthorSource,
 ) -> (CutOffWatch, AsideWatch) {
     let (view, session) = (context.view.clone(), context.placements.session.clone());
-    member
-        .offer_witness(store.clone(), Box::new(move || session.vouches().then(|| view.brokers())));
+    let refusals = context.refusals.clone();
+    member.offer_witness(WitnessFacts {
+        store: store.clone(),
+        brokers: Box::new(move || session.vouches().then(|| view.brokers())),
+        is_refusing: Box::new(move || refusals.is_refusing()),
+    });
     let Placements { own, cut_off, .. } = &context.placements;
     let cut_off = CutOffWatch::new(&member, own.clone(), context.view.clone(), cut_off.clone());
     let aside = AsideWatch {
         store,
+        refusals: context.refusals.clone(),
         view: context.view.clone(),
         sessions: context.control.clone(),
         author,
@@ -42,7 +48,7 @@ pub(super) fn peer_watches(
     (cut_off, aside)
 }
 
-/// Acts on an overdue session and on a lost store, and notices pauses, until the broker stops or its session's task ends.
+/// Acts on an overdue session, a lost store and lasting refusals, and notices pauses, until the broker stops or its session's task ends.
 pub(super) async fn detect_faults(
     context: Arc<Context>,
     fence: RequestFence,
@@ -61,7 +67,13 @@ pub(super) async fn detect_faults(
     let overdue =
         OverdueEffects { session, writer, commits: &**control, author: &author, random, metrics };
     let effects = async {
-        tokio::join!(overdue.run(), among_others, context.recall_clients(&author), pauses.watch());
+        tokio::join!(
+            overdue.run(),
+            among_others,
+            context.recall_clients(&author),
+            pauses.watch(|| context.producers.seen.note(context.view.applied())),
+            context.refusals.report_to(&metrics.faults),
+        );
     };
     tokio::select! {
         biased;
@@ -72,13 +84,16 @@ pub(super) async fn detect_faults(
 }
 
 /// Loads groups with members, releases those that move, and expires their old offsets, until the broker stops.
+/// It also reads the ends of changelogs for them.
 pub(super) async fn load_groups(context: Arc<Context>) {
+    let bounds = |partition| context.reader.bounds(partition).map(Result::ok);
     tokio::select! {
         biased;
         () = context.until_draining() => {}
         () = context.groups.load_groups_with_members() => {}
         () = context.groups.release_moved_groups() => {}
         () = context.groups.expire_offsets() => {}
+        () = context.changelog_ends.follow(bounds) => {}
     }
 }
 

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use crate::late_requests::deadlines::has_passed;
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -72,7 +73,7 @@ impl ChangeTurns {
             return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         tokio::task::yield_now().await;
-        if Instant::now() >= self.deadline {
+        if has_passed(self.deadline) {
             return Err(Kind::TimedOut.into());
         }
         Ok(())

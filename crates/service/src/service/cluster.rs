@@ -1,11 +1,12 @@
 //! Operations on the cluster itself: its quorum, its brokers and its features.
 
-use ottla_control_api::{BrokerInfo, BrokerSessions as _, CallError, QuorumStatus, retry};
+use ottla_control_api::{BrokerInfo, BrokerSessions as _, CallError, QuorumStatus};
 use ottla_env::compiled_once;
 use ottla_model::{AclResource, BrokerId, FeatureLevel, ResourceType};
 use tokio::time::Instant;
 
 use super::{AclOperation, Caller, Service};
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 use crate::routing::placement::balanced::is_virtual;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
@@ -18,7 +19,7 @@ impl Service {
     ) -> Result<Result<QuorumStatus, CallError>, Kind> {
         self.access(caller).cluster(AclOperation::Describe)?;
         let (context, deadline) = (&self.context, Instant::now() + limits::CHANGE_WAIT_MAX);
-        Ok(retry(&context.random, Some(deadline), || context.control.quorum()).await)
+        Ok(retry(&context.random, deadline, || context.control.quorum()).await)
     }
 
     /// Ends the registration of a broker, or forgets an absent one.
@@ -41,7 +42,7 @@ impl Service {
         let entry =
             access.audit("UnregisterBroker", ResourceType::Cluster, AclResource::CLUSTER_NAME);
         let entry = entry.with("broker", id);
-        let deadline = Some(Instant::now() + limits::CHANGE_WAIT_MAX);
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
         let control = self.control_for(caller);
         let done = match registered {
             Some(_) => retry(&context.random, deadline, || control.fence_broker(author)).await,
@@ -59,7 +60,7 @@ impl Service {
     ) -> Result<(), ServiceError> {
         self.access(caller).cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
         let context = &self.context;
-        let deadline = Some(Instant::now() + limits::CHANGE_WAIT_MAX);
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
         let quorum = retry(&context.random, deadline, || context.control.quorum()).await?;
         if quorum.members.iter().any(|member| member.node == Some(id)) {
             let message = format!(

@@ -3,7 +3,7 @@
 //! Both count as internal, so no client writes, grows, trims or deletes them. The state machine writes the events.
 
 use bytes::Bytes;
-use ottla_control_api::{ClusterTopic, OpError, TopicCommands as _, retry};
+use ottla_control_api::{ClusterTopic, OpError, TopicCommands as _};
 use ottla_env::compiled_once;
 use ottla_format::command::{CreateTopic, CreateTopicRefusal};
 use ottla_model::{NamespaceName, TopicId};
@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::{AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind, TopicKey};
 use crate::configs::topic::has_level;
+use crate::late_requests::deadlines::retry;
 use crate::limits::CHANGE_WAIT_MAX;
 
 /// Refuses a client's name for a new topic or alias that readers would take for the cluster's own.
@@ -94,7 +95,7 @@ impl Service {
         let control = self.control_for(caller);
         let deadline = Instant::now() + CHANGE_WAIT_MAX;
         let create = || control.create_topic(command.clone());
-        let id = match retry(&context.random, Some(deadline), create).await {
+        let id = match retry(&context.random, deadline, create).await {
             Ok(id) | Err(OpError::Refused(CreateTopicRefusal::Exists(id))) => id,
             Err(OpError::Refused(refusal)) => return Err(refusal.into()),
             Err(OpError::Call(error)) => return Err(error.into()),

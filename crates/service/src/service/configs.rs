@@ -9,7 +9,7 @@ use ottla_authorizer::AuditEntry;
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _, retry};
+use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _};
 use ottla_env::compiled_once;
 use ottla_format::command::ChangeTopicConfigs;
 use ottla_groups::configs::{STREAMS_RACK_AWARE_TAGS, StoredConfigs};
@@ -31,6 +31,7 @@ use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
+use crate::late_requests::deadlines::{has_passed, retry};
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -345,7 +346,7 @@ impl Service {
             let entry = with_changes(entry, &topic.configs, &command.changes);
             let control = self.control_for(resolver.access.caller());
             let call = || control.change_configs(command.clone());
-            let changed = retry(&context.random, Some(deadline), call).await;
+            let changed = retry(&context.random, deadline, call).await;
             match &changed {
                 Err(OpError::Refused(ConfigsRefusal::Changed)) => entry.discard(),
                 _ => entry.finish(&changed),
@@ -362,7 +363,7 @@ impl Service {
                 Err(OpError::Refused(ConfigsRefusal::UnknownTopic)) => {
                     return Err(Kind::UnknownTopic.into());
                 }
-                Err(OpError::Refused(ConfigsRefusal::Changed)) if Instant::now() < deadline => {
+                Err(OpError::Refused(ConfigsRefusal::Changed)) if !has_passed(deadline) => {
                     resolver.catch_up(true).await;
                 }
                 Err(OpError::Refused(ConfigsRefusal::Changed)) => {

@@ -11,6 +11,7 @@ use ottla_groups::GroupError;
 use tokio::time::Instant;
 
 use super::Service;
+use crate::late_requests::deadlines::graced;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind, TokenRefusal};
 
 const ABSENCE_NOT_ARCHIVED: &str = "it does not exist, but its deletion may not yet be archived in \
@@ -61,16 +62,24 @@ impl Service {
         deadline: Option<Instant>,
     ) {
         results.retain(|result| result.as_ref().err().is_none_or(|error| is_absence(error.kind())));
-        let context = &*self.context;
-        if results.is_empty()
-            || confirm_archived(&*context.control, &context.random, deadline).await.is_ok()
-        {
+        if results.is_empty() || self.is_archived_by(deadline).await {
             return;
         }
         for result in results {
             let message = if result.is_ok() { NotArchived::MESSAGE } else { ABSENCE_NOT_ARCHIVED };
             *result = Err(E::timed_out(message));
         }
+    }
+
+    async fn is_archived_by(&self, deadline: Option<Instant>) -> bool {
+        let context = &*self.context;
+        let confirm = |until| confirm_archived(&*context.control, &context.random, until);
+        if confirm(deadline).await.is_ok() {
+            return true;
+        }
+        let now = Instant::now();
+        let graced = graced(deadline.map_or(now, |deadline| deadline.min(now)));
+        graced > now && confirm(Some(graced)).await.is_ok()
     }
 
     /// The result of a single change, once the archive has it.

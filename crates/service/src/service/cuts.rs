@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_control_api::{CallError, TypedCalls as _, queries, retry};
+use ottla_control_api::{CallError, TypedCalls as _, queries};
 use ottla_format::codec::DecodeError;
 use ottla_format::command::{DocumentRange, DocumentRefusal, DocumentWrite};
 use ottla_format::cut::{CutHead, CutKeys, OffsetsAtOnce, written_bytes};
@@ -25,6 +25,7 @@ use super::{
     AclOperation, Caller, DocumentCommitError, DocumentTransaction, Service, ServiceError,
     ServiceErrorKind as Kind, TopicKey, is_internal,
 };
+use crate::late_requests::deadlines::retry;
 use crate::limits::{
     CUT_ATTEMPTS_MAX, CUT_HOLD_MAX, CUT_QUIET_PAUSE, CUT_QUIET_WAIT, CUTS_BYTES_MAX, CUTS_MAX,
     DOCUMENT_CALL_TIME_MAX,
@@ -263,7 +264,7 @@ impl Service {
     ) -> Result<OffsetsAtOnce, ServiceError> {
         let context = &*self.context;
         let ask = || context.control.ask(queries::cut_offsets(selected.clone()));
-        match retry(&context.random, Some(Instant::now() + DOCUMENT_CALL_TIME_MAX), ask).await {
+        match retry(&context.random, Instant::now() + DOCUMENT_CALL_TIME_MAX, ask).await {
             Ok(offsets) => offsets.ok_or_else(too_large),
             Err(CallError::Internal(_)) => Err(ServiceError::fixed(
                 Kind::Unsupported,

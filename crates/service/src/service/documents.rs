@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_control_api::{
     CallError, CallErrorKind, ControlPlane, DocumentRead, TypedCalls as _, commands,
-    confirm_entry_archived, queries, retry,
+    confirm_entry_archived, queries,
 };
 use ottla_env::{Random, compiled_once};
 use ottla_format::command::{
@@ -20,11 +20,12 @@ use ottla_format::command::{
 use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::state::DocumentEntry;
 use ottla_model::AppliedIndex;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 use crate::configs::topic::has_level;
 use crate::late_requests::FencedControl;
+use crate::late_requests::deadlines::{retry, timeout_at};
 use crate::limits::DOCUMENT_CALL_TIME_MAX;
 
 /// The reads and the pending writes of one attempt.
@@ -155,7 +156,7 @@ pub(super) async fn repeat_call<T, F: Future<Output = Result<T, CallError>>>(
     call: impl FnMut() -> F,
 ) -> Result<T, ServiceError> {
     let deadline = Instant::now() + DOCUMENT_CALL_TIME_MAX;
-    let repeated = retry(random, Some(deadline), call);
+    let repeated = retry(random, deadline, call);
     match timeout_at(deadline, repeated).await {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(error @ CallError::OverLimit(_))) => Err(error.into()),

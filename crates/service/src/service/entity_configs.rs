@@ -14,6 +14,7 @@ use crate::configs::entity::{self, EditOutcome, EntityChange};
 use crate::configs::values::ConfigChanges;
 use crate::configs::{broker, client_metrics};
 use crate::context::Context;
+use crate::late_requests::deadlines::has_passed;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 use crate::{limits, pushed_metrics};
 
@@ -74,7 +75,7 @@ impl Service {
         compute: impl Fn(&BTreeMap<String, String>) -> Result<EntityChange, ServiceError>,
     ) -> Result<(), ServiceError> {
         let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-        while Instant::now() < deadline {
+        while !has_passed(deadline) {
             let outcome = if resource.kind == ResourceKind::GROUP {
                 let id = group_of(&self.access(caller).scope(), resource.name)?;
                 self.alter_group(caller, action, id, validate_only, &compute).await?

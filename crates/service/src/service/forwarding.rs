@@ -8,6 +8,7 @@
 //!
 //! * A request is forwarded once. A receiver that does not coordinate the group says so.
 //! * A request that cannot be forwarded, or has no reply, fails as not available. Callers retry after both.
+//! * The sender cancels a request whose client has given it up. A receiver that was paused first looks for that.
 //! * A request, while it is sent, and its reply are charged to the caller's share of `group_requests`. A member that
 //!   waits for others holds none of it, because they need it.
 
@@ -18,15 +19,17 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_control_api::BrokerInfo;
 use ottla_format::codec::{ByteReader, DecodeError};
-use ottla_format::feature_level::GROUP_REQUESTS_FROM;
+use ottla_format::feature_level::{FORWARDS_CANCELLED_FROM, GROUP_REQUESTS_FROM};
 use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_groups::limits::{FORWARDED_SENT_WITHIN, REBALANCE_TIMEOUT_MAX};
 use ottla_groups::{GroupError, GroupRelay, GroupRequest, GroupResponse};
 use ottla_model::{GroupId, Principal};
 use ottla_rpc::{GroupsService, Method, RpcError};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Caller, PartitionsOf, Service, ServiceError};
+use crate::late_requests::is_late;
+use crate::late_requests::limits::PULSE_INTERVAL;
 use crate::limits::REQUEST_WAIT_MAX;
 
 /// The first byte of a [`ForwardedRequest`]. Earlier releases send lower ones.
@@ -148,12 +151,16 @@ impl Service {
             ottla_env::delay(FORWARDED_SENT_WITHIN).await;
             drop(memory);
             // As the members that wait at this broker's own coordinator.
-            self.context.until_draining().await;
+            let is_late = || caller.request.as_ref().is_some_and(is_late);
+            while !is_late()
+                && timeout(PULSE_INTERVAL, self.context.until_draining()).await.is_err()
+            {
+            }
         };
         tokio::select! {
             biased;
             reply = Box::pin(peers.call(&to.profile.internal, Method::Forward, request, within)) => reply,
-            () = until_given_up => Err(RpcError::OutcomeUnknown("this broker stops".to_owned())),
+            () = until_given_up => Err(RpcError::OutcomeUnknown("this broker stops, or the client has left".to_owned())),
         }
     }
 
@@ -168,9 +175,13 @@ impl Service {
             group,
             mut request,
         } = forwarded;
-        // The sender cannot tell that its caller has left, so any pause makes the request late.
-        if !request.is_harmless() && self.fence.pauses.of_request(Instant::now()).is_some() {
-            return Err(GroupError::NotAvailable);
+        if !request.is_harmless() {
+            // A sender of an earlier release does not cancel its call.
+            let is_cancelled = self.context.cluster.feature_level() >= FORWARDS_CANCELLED_FROM;
+            if !is_cancelled && self.fence.pauses.of_request(Instant::now(), None).is_some() {
+                return Err(GroupError::NotAvailable);
+            }
+            self.fence.pauses.until_closes_are_noticed().await;
         }
         let address = address.parse().map_err(|_| GroupError::InvalidRequest)?;
         let anonymous = Caller::new(listener, address);

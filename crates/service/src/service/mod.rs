@@ -178,7 +178,7 @@ use crate::caller::Stake;
 use crate::client_errors::ClientErrors;
 use crate::context::Context;
 use crate::injected_faults::InjectedFaults;
-use crate::late_requests::{FencedControl, RequestFence};
+use crate::late_requests::{FencedControl, RefusalMeter, RequestFence};
 use crate::security::BrokerSecurity;
 use crate::security::quotas::QuotaLedger;
 use crate::share::ShareDelivery;
@@ -255,10 +255,16 @@ impl Service {
         &self.fence
     }
 
+    /// The outcomes of the changes that clients ask for.
+    pub fn refusals(&self) -> &Arc<RefusalMeter> {
+        &self.context.refusals
+    }
+
     /// The control plane for the commands of a caller's request. Code in this process makes its request now.
     fn control_for(&self, caller: &Caller) -> FencedControl {
         let request = caller.request.clone().unwrap_or_else(|| RequestOrigin {
             found: Instant::now(),
+            paused: None,
             peer_close: PeerClose::default(),
             author: self.fence.author.author(),
             stake: Stake::Change,

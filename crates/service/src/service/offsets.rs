@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
-use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery, retry};
+use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery};
 use ottla_env::compiled_once;
 use ottla_format::command::{PartitionTrim, TrimRefusal};
 use ottla_model::{FeatureLevel, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
 use ottla_storage::read::IsolationLevel;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::repeated::RepeatedPartitions;
 use super::resolver::{AclOperation, is_internal, partition_of};
@@ -21,6 +21,7 @@ use super::topics::change_deadline;
 use super::{Access, Caller, PartitionsOf, Service};
 use crate::caller::Software;
 use crate::context::Context;
+use crate::late_requests::deadlines::{retry, timeout_at};
 use crate::limits;
 use crate::routing::libraries::{distrusts_early_positions, may_be_librdkafka};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
@@ -258,7 +259,7 @@ async fn trim(
         return;
     }
     let call = || control.trim_partitions(command.clone());
-    let trimmed = match retry(&context.random, Some(deadline), call).await {
+    let trimmed = match retry(&context.random, deadline, call).await {
         Ok(trimmed) => trimmed,
         Err(error) => {
             let kind = Kind::of_change(&error);

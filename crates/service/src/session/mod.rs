@@ -40,9 +40,8 @@ use ottla_model::BrokerAuthor;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::late_requests::RequestFence;
+use crate::late_requests::{Pauses, RequestFence};
 use crate::limits;
-use crate::pauses::Pauses;
 use crate::registration::{self, RegisterError};
 
 pub(crate) use aside::AsideWatch;
@@ -142,9 +141,9 @@ impl SessionHolder {
     }
 
     /// The fence of a broker's requests.
-    pub fn request_fence(&self) -> RequestFence {
+    pub fn request_fence(&self, pauses: Pauses) -> RequestFence {
         let lost_sessions = self.lost_sessions.subscribe();
-        RequestFence { author: self.author(), lost_sessions, pauses: Pauses::default() }
+        RequestFence { author: self.author(), lost_sessions, pauses }
     }
 
     /// The time of the last renewal. Its sender is gone when the task has ended.

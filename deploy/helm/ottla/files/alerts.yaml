@@ -133,7 +133,7 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.kind }}
 
       - alert: OttlaNodeCutOff
-        expr: sum by (namespace, job, kind) (ottla_fault_active{job=~".+", kind=~"no_session|no_leader|stepped_aside|watch_behind|wrong_node"}) > 0
+        expr: sum by (namespace, job, kind) (ottla_fault_active{job=~".+", kind=~"no_session|no_leader|refuses_requests|stepped_aside|watch_behind|wrong_node"}) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:

@@ -12,10 +12,11 @@ use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerEpoch, GroupError};
 use ottla_model::{ClientName, GroupId, LeaderEpoch, PartitionId, PartitionIndex, TopicId};
 use ottla_storage::budget::Reservation;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::GroupService;
 use super::commit::TOPIC_BYTES;
+use crate::late_requests::deadlines::timeout_at;
 use crate::service::{
     AclOperation, PartitionsOf, ResponseSizes, ServiceErrorKind as Kind, TopicKey,
 };

@@ -3,7 +3,6 @@
 use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_groups::GroupError;
 use ottla_model::{ClientName, Offset, ResourceType};
-use tokio::time::Instant;
 
 use super::CommitAuthor;
 use crate::service::{
@@ -24,12 +23,8 @@ impl Service {
         for named in &offsets {
             resolver.authorize(AclOperation::Read, &named.topic)?;
         }
-        // Nothing shows whether its caller still waits.
-        if self.fence.pauses.of_request(Instant::now()).is_some() {
-            let message =
-                "this node was paused, and the reset may be outdated; check the offsets, and retry";
-            return Err(ServiceError::fixed(Kind::Group(GroupError::NotAvailable), message));
-        }
+        // The coordinator's write has no test of its own for a caller that has left.
+        self.fence.pauses.until_closes_are_noticed().await;
         if self
             .context
             .control

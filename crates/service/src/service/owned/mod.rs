@@ -8,8 +8,6 @@
 
 mod reads;
 
-use std::sync::atomic::Ordering;
-
 use ottla_control_api::{CallError, TypedCalls as _, commands};
 use ottla_env::compiled_once;
 use ottla_format::command::{ChangeOwned, OwnedReceipt, OwnedRefusal, TransactionRefusal};
@@ -242,7 +240,7 @@ impl Service {
         };
         let applied = repeat_call(self.random(), propose).await.flatten()?;
         // The id's next command of another kind would otherwise be stale once.
-        self.context.producers.seen.fetch_max(applied.index.0, Ordering::Relaxed);
+        self.context.producers.seen.note(applied.index);
         applied.reply.map(Some).or_else(refused)
     }
 }

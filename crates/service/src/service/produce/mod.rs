@@ -243,10 +243,7 @@ impl Service {
         let window =
             (is_watched && !batches.is_empty()).then(|| (channel.window.clone(), params.arrival));
         let timeout = if acks == -1 { params.timeout } else { limits::UNTIMED_PRODUCE_MAX };
-        let is_idempotent = batches.iter().any(|batch| batch.batch.producer().is_some());
-        let pause_max =
-            if is_idempotent { limits::IDEMPOTENT_PAUSE_MAX } else { limits::CHANGE_WAIT_MAX };
-        let (arrival, wait) = self.client_wait(caller, params.arrival, timeout.min(pause_max));
+        let (arrival, wait) = client_wait(caller, params.arrival, timeout);
         let ticket = self.context.writer().append(AppendRequest {
             arrival,
             timeout,
@@ -280,26 +277,6 @@ impl Service {
         let access = self.context.inline_access(need.unwrap_or(RouteNeed::Unknown));
         channel.traffic.note_produced(batches, access, object_remedy(batches, facts));
         (access, RouteWatch { bytes, request, traffic: channel.traffic.clone() })
-    }
-
-    /// The time from which the time-out of a produce counts, and the end of its client's wait. A request that may have
-    /// waited through a pause counts from its begin. After `pause_max` it counts as given up: the close of its client can
-    /// wait behind a full socket.
-    fn client_wait(
-        &self,
-        caller: &Caller,
-        arrival: Instant,
-        pause_max: Duration,
-    ) -> (Instant, ClientWait) {
-        let Some(request) = &caller.request else {
-            return (arrival, ClientWait::Until(PeerClose::default()));
-        };
-        let until_close = ClientWait::Until(request.peer_close.clone());
-        match self.fence.pauses.of_request(request.found) {
-            Some(pause) if pause.length >= pause_max => (arrival, ClientWait::Over),
-            Some(pause) => (pause.began.min(arrival), until_close),
-            None => (arrival, until_close),
-        }
     }
 
     /// An existing topic that the caller may write. A denial is not audited.
@@ -430,6 +407,22 @@ fn stored(
         ) => Ok(AcknowledgedBatch { base_offset, append_time, log_start }),
         Ok(BatchOutcome::Refused(refusal)) => Err(batch.refusal(refusal, named_by).into()),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// The time from which the time-out of a produce counts, and the end of its client's wait. A request that may have waited
+/// through a pause counts from the begin of that.
+fn client_wait(caller: &Caller, arrival: Instant, timeout: Duration) -> (Instant, ClientWait) {
+    let Some(request) = &caller.request else {
+        return (arrival, ClientWait::Until(PeerClose::default()));
+    };
+    let until_close = ClientWait::Until(request.peer_close.clone());
+    match request.paused {
+        Some(wait) if wait.may_be_over || wait.since.elapsed() >= timeout => {
+            (arrival, ClientWait::Over)
+        }
+        Some(wait) => (wait.since.min(arrival), until_close),
+        None => (arrival, until_close),
     }
 }
 

@@ -4,9 +4,10 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::check::{BatchRejection, CheckedTopic};
+use crate::late_requests::deadlines::timeout_at;
 use crate::limits::{RECORD_ERRORS_MAX, SCHEMA_VALIDATION_TIME_MAX};
 use crate::service::{Caller, ClientTopic, Service};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};

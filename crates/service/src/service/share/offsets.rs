@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery, retry};
+use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery};
 use ottla_env::compiled_once;
 use ottla_format::command::{ShareOperation, ShareRefusal};
 use ottla_groups::GroupError;
@@ -12,6 +12,7 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use crate::configs::share::OffsetReset;
+use crate::late_requests::deadlines::retry;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::service::{
     AclOperation, Caller, IsolationLevel, PartitionsOf, Service, ServiceError,
@@ -61,7 +62,7 @@ impl Service {
     ) -> Result<Vec<(PartitionId, ShareRefusal)>, Kind> {
         let (context, deadline) = (&*self.context, Instant::now() + CHANGE_WAIT_MAX);
         let mut ids: Vec<_> = page.iter().map(|one| one.id).collect();
-        let found = retry(&context.random, Some(deadline), || {
+        let found = retry(&context.random, deadline, || {
             context.control.share_cursors(group.clone(), ids.clone())
         })
         .await;
@@ -130,7 +131,7 @@ impl Service {
         let mut all = Vec::<ShareProgress>::new();
         loop {
             let (before, after) = (all.len(), all.last().map(|last| last.partition));
-            let page = retry(&context.random, Some(deadline), || {
+            let page = retry(&context.random, deadline, || {
                 context.control.share_progress(group.clone(), after)
             });
             all.extend(page.await.map_err(|_| UNAVAILABLE)?);

@@ -7,7 +7,7 @@ use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _, retry};
+use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _};
 use ottla_env::{Random, compiled_once};
 use ottla_format::command::{CreateTopic, CreateTopicRefusal, ReplicaAssignment};
 use ottla_model::{BrokerId, ResourceType, TopicId, TopicName};
@@ -22,6 +22,7 @@ use super::{
 use crate::configs::topic::{ASSIGNMENTS_FROM, check_level, has_level};
 use crate::context::Context;
 use crate::late_requests::FencedControl;
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 use crate::routing::placement::Placement;
 use crate::routing::placement::assignment::config_text;
@@ -249,7 +250,7 @@ async fn store(
 ) -> Result<Arc<TopicInfo>, ServiceError> {
     let entry = audit(resolver, &command);
     let create = || control.create_topic(command.clone());
-    let created = retry(&context.random, Some(deadline), create).await;
+    let created = retry(&context.random, deadline, create).await;
     entry.finish(&created);
     let id = match created {
         Ok(id) => id,
@@ -307,7 +308,7 @@ pub(super) async fn create_automatically(
     };
     let entry = audit(resolver, &command).with("automatic", true);
     let create = || control.create_topic(command.clone());
-    let created = retry(&context.random, Some(deadline), create).await;
+    let created = retry(&context.random, deadline, create).await;
     match &created {
         Err(OpError::Refused(CreateTopicRefusal::Exists(_) | CreateTopicRefusal::Alias)) => {
             entry.discard()

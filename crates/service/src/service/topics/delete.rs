@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use ottla_control_api::TopicCommands as _;
 use ottla_control_api::names::ClientTopic;
-use ottla_control_api::{TopicCommands as _, retry};
 use ottla_env::compiled_once;
 use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
 
 use super::{TopicResults, change_deadline, change_each, refuse_repeated, wait_for};
+use crate::late_requests::deadlines::retry;
 use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{AclOperation, Caller, Service, TopicKey};
@@ -93,7 +94,7 @@ impl Service {
         let entry = entry.with("id", topic.id);
         let control = self.control_for(resolver.access.caller());
         let mut first_try = true;
-        let existed = retry(&context.random, Some(deadline), || {
+        let existed = retry(&context.random, deadline, || {
             // A repeated call finds nothing when the first took effect.
             let repeated = !std::mem::take(&mut first_try);
             let call = control.delete_topic(topic.id);

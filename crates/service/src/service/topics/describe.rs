@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
 
+use ottla_control_api::ProducerStatus;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ProducerStatus, retry};
 use ottla_env::compiled_once;
 use ottla_model::{Offset, TopicId, TopicName};
 use tokio::time::Instant;
 
 use super::create::create_automatically;
+use crate::late_requests::deadlines::{has_passed, retry};
 use crate::limits;
 use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::Resolver;
@@ -78,7 +79,7 @@ impl Service {
             found.push(match (resolver.topic(AclOperation::Describe, key), key) {
                 (Err(Kind::UnknownTopic), TopicKey::Name(name)) => {
                     match missing_name(resolver, name, may_create) {
-                        Ok(name) if creations > 0 && Instant::now() < deadline && has_quota() => {
+                        Ok(name) if creations > 0 && !has_passed(deadline) && has_quota() => {
                             creations -= 1;
                             let created = create_automatically(
                                 &self.context,
@@ -173,7 +174,7 @@ impl Service {
         for chunk in topics.chunks_mut(limits::TOPICS_PER_REQUEST_MAX) {
             let ids: Vec<TopicId> = chunk.iter().map(|sizes| sizes.topic.id).collect();
             let ask = || context.control.topic_sizes(ids.clone());
-            let bytes = retry(&context.random, Some(deadline), ask).await;
+            let bytes = retry(&context.random, deadline, ask).await;
             for (sizes, bytes) in
                 chunk.iter_mut().zip(bytes.map_err(|error| Kind::of_change(&error))?)
             {
@@ -209,7 +210,7 @@ async fn producers(
         return Ok(Vec::new());
     }
     let ask = || context.control.partition_producers(partition, max);
-    let found = retry(&context.random, Some(deadline), ask).await;
+    let found = retry(&context.random, deadline, ask).await;
     let found = found.map_err(|error| Kind::of_query(&error))?;
     let mut found = found.ok_or(Kind::UnknownTopic)?;
     let open = service.open_ranges(partition, deadline).await.map_err(|_| Kind::WrongBroker)?;
@@ -225,9 +226,8 @@ async fn producers(
         .collect();
     if !older.is_empty() {
         let ask = || context.control.find_producers(older.clone());
-        let older = retry(&context.random, Some(deadline), ask)
-            .await
-            .map_err(|error| Kind::of_query(&error))?;
+        let older =
+            retry(&context.random, deadline, ask).await.map_err(|error| Kind::of_query(&error))?;
         found.extend(older.into_iter().rev().flatten());
         let mut surplus = found.len() - max;
         found.retain(|one| {

@@ -2,7 +2,7 @@
 
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ControlPlane, OpError, retry};
+use ottla_control_api::{ControlPlane, OpError};
 use ottla_env::compiled_once;
 use ottla_format::command::{CreatePartitions, ReplicaAssignment};
 use ottla_model::{BrokerId, ResourceType};
@@ -15,6 +15,7 @@ use super::{
 };
 use crate::configs::topic::{ASSIGNMENTS_FROM, has_level};
 use crate::context::Context;
+use crate::late_requests::deadlines::retry;
 use crate::limits;
 use crate::routing::placement::Placement;
 use crate::routing::placement::assignment::ANY_BROKER;
@@ -161,7 +162,7 @@ pub(super) async fn grow(
 ) -> Result<(), ServiceError> {
     let command = CreatePartitions { topic: topic.id, total };
     let create = || control.create_partitions(command);
-    match retry(&context.random, Some(deadline), create).await {
+    match retry(&context.random, deadline, create).await {
         Ok(()) => {}
         Err(OpError::Refused(refusal)) => return Err(refusal.into()),
         Err(OpError::Call(error)) => {

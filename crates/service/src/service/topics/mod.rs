@@ -20,7 +20,7 @@ pub use growth::{GrowthService, KeyPosition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_control_api::{CallError, retry};
+use ottla_control_api::CallError;
 use ottla_model::AppliedIndex;
 use ottla_storage::read::ReadError;
 use ottla_storage::view::View;
@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use super::Service;
 use super::change_turns::ChangeTurns;
 use super::repeated::repeated;
+use crate::late_requests::deadlines::{retry, timeout_at};
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -58,7 +59,7 @@ impl Service {
             })?;
             self.security.store.current().await.map(drop)
         };
-        Ok(Box::pin(retry(&context.random, Some(deadline), catch_up)).await?)
+        Ok(Box::pin(retry(&context.random, deadline, catch_up)).await?)
     }
 }
 
@@ -117,7 +118,7 @@ pub(super) async fn wait_for<T>(
             return Some(found);
         }
         let next = view.reached(AppliedIndex(applied.0 + 1));
-        match tokio::time::timeout_at(deadline, next).await {
+        match timeout_at(deadline, next).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) | Err(_) => return None,
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::{
     CallError, OFFSETS_TOPIC_ID, OpenRange, TRANSACTION_PAGE, TransactionControl as _,
-    TransactionDescription, TransactionSummary, offsets_partition, retry,
+    TransactionDescription, TransactionSummary, offsets_partition,
 };
 use ottla_env::compiled_once;
 use ottla_format::command::TransactionRefusal;
@@ -15,9 +15,10 @@ use ottla_model::{
     TransactionState,
 };
 use ottla_storage::budget::Reservation;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{TransactionalProducer, each_partition, transactional_id, unavailable};
+use crate::late_requests::deadlines::{has_passed, retry, timeout_at};
 use crate::limits;
 use crate::service::resolver::AclOperation;
 use crate::service::{Access, Caller, PartitionsOf, Service, ServiceError};
@@ -289,15 +290,15 @@ impl Service {
         }
     }
 
-    async fn in_time<T, F: Future<Output = Result<T, CallError>>>(
+    pub(super) async fn in_time<T, F: Future<Output = Result<T, CallError>>>(
         &self,
         deadline: Instant,
         call: impl FnMut() -> F,
     ) -> Result<T, Kind> {
-        if Instant::now() >= deadline {
+        if has_passed(deadline) {
             return Err(Kind::TransactionUnavailable);
         }
-        let reply = timeout_at(deadline, retry(&self.context.random, Some(deadline), call)).await;
+        let reply = timeout_at(deadline, retry(&self.context.random, deadline, call)).await;
         reply.map_err(|_| Kind::TransactionUnavailable)?.map_err(|error| unavailable(&error))
     }
 }

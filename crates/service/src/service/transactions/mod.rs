@@ -8,18 +8,18 @@
 //! A command is repeated until its outcome is known, for [`limits::CHANGE_WAIT_MAX`] at most. A copy of it may arrive
 //! much later. Each command therefore names a log entry that this broker has seen, and the state machine refuses it
 //! after a later end of the id's transaction. Only a request that is not late proposes it again (`late_requests`).
+//!
+//! A request that has waited through a pause of the broker names an entry from before the pause, and no later one.
 
 mod inspect;
 
 pub(super) use inspect::described_summary;
 pub use inspect::{DescribedTransaction, TransactionFilter};
 
-use std::sync::atomic::Ordering;
-
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::{
     CallError, CallErrorKind, TransactionCommand, TransactionConfigs, TransactionControl as _,
-    TransactionReply, commands, retry,
+    TransactionReply, TransactionSummary, commands,
 };
 use ottla_env::compiled_once;
 use ottla_format::command::{
@@ -31,7 +31,7 @@ use ottla_model::{
     AppliedIndex, ClientName, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionState,
     TransactionalId,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::resolver::{AclOperation, is_internal, partition_of, transactional_id};
 use super::{Access, Caller, PartitionsOf, Service};
@@ -224,41 +224,108 @@ impl Service {
         (commits, bumps_epoch): (bool, bool),
     ) -> Result<ProducerIdAndEpoch, Kind> {
         let id = transactional_id(self.access(caller), AclOperation::Write, id)?;
-        self.change_transaction(caller, |seen| {
+        // An engine commits with its documents. Its records alone would be published twice.
+        if commits && self.is_pipeline(&id).await.map_err(|_| Kind::TransactionUnavailable)? {
+            return Err(Kind::TransactionalIdDenied);
+        }
+        let ended = self.propose_in_time(caller, !bumps_epoch, |seen| {
             let end = EndTransaction { id: id.clone(), seen, producer, commits, bumps_epoch };
             commands::end_transaction(end)
-        })
-        .await
+        });
+        match ended.await {
+            Err(Kind::Transaction(TransactionRefusal::Stale)) => {
+                Box::pin(self.outcome_of_earlier_end(&id, producer, commits)).await
+            }
+            // As Kafka since KAFKA-20785. Clients recover from a fence, and not from an invalid state.
+            Err(Kind::Transaction(TransactionRefusal::InvalidState)) if commits && bumps_epoch => {
+                let is_aborted = Box::pin(self.is_aborted_behind(&id, producer)).await?;
+                let refusal = match is_aborted {
+                    true => TransactionRefusal::Fenced,
+                    false => TransactionRefusal::InvalidState,
+                };
+                Err(Kind::Transaction(refusal))
+            }
+            ended => ended,
+        }
     }
 
-    /// Proposes a command until it has an outcome. See the module's essay.
+    /// Whether an abort has replaced a producer's epoch, as the time-out of its transaction does.
+    async fn is_aborted_behind(
+        &self,
+        id: &TransactionalId,
+        producer: ProducerIdAndEpoch,
+    ) -> Result<bool, Kind> {
+        Ok(self.summary_of(id).await?.producer != producer)
+    }
+
+    async fn summary_of(&self, id: &TransactionalId) -> Result<TransactionSummary, Kind> {
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+        let found = self.in_time(deadline, || self.context.control.transaction(id.clone())).await?;
+        Ok(found.ok_or(Kind::TransactionUnavailable)?.summary)
+    }
+
+    /// The answer to an end that has found its transaction ended. A first copy may have done that, whose reply a pause took.
+    async fn outcome_of_earlier_end(
+        &self,
+        id: &TransactionalId,
+        producer: ProducerIdAndEpoch,
+        commits: bool,
+    ) -> Result<ProducerIdAndEpoch, Kind> {
+        let summary = self.summary_of(id).await?;
+        let wanted = match commits {
+            true => TransactionState::CompleteCommit,
+            false => TransactionState::CompleteAbort,
+        };
+        if summary.producer != producer {
+            return Err(Kind::Transaction(TransactionRefusal::Fenced));
+        }
+        if summary.state == wanted { Ok(producer) } else { Err(Kind::TransactionUnavailable) }
+    }
+
+    /// Proposes a command that could reach a later transaction.
     async fn change_transaction(
         &self,
         caller: &Caller,
         command: impl Fn(AppliedIndex) -> TransactionCommand,
     ) -> Result<ProducerIdAndEpoch, Kind> {
-        let context = &*self.context;
+        match self.propose_in_time(caller, true, command).await {
+            Err(Kind::Transaction(TransactionRefusal::Stale)) => Err(Kind::TransactionUnavailable),
+            outcome => outcome,
+        }
+    }
+
+    /// Proposes a command until it has an outcome. See the module's essay. With `needs_fence`, the outcome is
+    /// [`TransactionRefusal::Stale`] if the id's transaction has ended since the begin of a pause that has held the request.
+    async fn propose_in_time(
+        &self,
+        caller: &Caller,
+        needs_fence: bool,
+        command: impl Fn(AppliedIndex) -> TransactionCommand,
+    ) -> Result<ProducerIdAndEpoch, Kind> {
+        let entries = &self.context.producers.seen;
         let control = self.control_for(caller);
-        let (shared, deadline) =
-            (&context.producers.seen, Instant::now() + limits::CHANGE_WAIT_MAX);
-        let mut seen = AppliedIndex(shared.load(Ordering::Relaxed));
-        // A frozen process must not propose for a client that has long continued elsewhere.
-        while Instant::now() < deadline {
+        let began = Instant::now();
+        let deadline = began + limits::CHANGE_WAIT_MAX;
+        let before_pause = || {
+            let unread = caller.request.as_ref().and_then(|request| request.paused);
+            let handled = || self.fence.pauses.of_request(began, Some(began));
+            let since = unread.map(|wait| wait.since).or_else(|| Some(handled()?.began));
+            since.filter(|_| needs_fence).map(|since| entries.before(since))
+        };
+        let mut seen = before_pause().unwrap_or_else(|| entries.newest());
+        loop {
             let propose = || control.change_transaction(command(seen));
-            let reply = timeout_at(deadline, retry(&context.random, Some(deadline), propose)).await;
-            let reply = reply.map_err(|_| Kind::TransactionUnavailable)?;
-            let TransactionReply { index, result } = reply.map_err(|error| unavailable(&error))?;
+            let TransactionReply { index, result } = self.in_time(deadline, propose).await?;
             if index < seen {
-                // The cluster continues from an earlier state.
-                shared.store(index.0, Ordering::Relaxed);
+                entries.go_back_to(index);
             }
-            shared.fetch_max(index.0, Ordering::Relaxed);
-            if result != Err(TransactionRefusal::Stale) {
+            entries.note(index);
+            let next = before_pause().map_or(index, |before| before.min(index));
+            if result != Err(TransactionRefusal::Stale) || next == seen {
                 return result.map_err(Kind::Transaction);
             }
-            seen = index;
+            seen = next;
         }
-        Err(Kind::TransactionUnavailable)
     }
 }
 

@@ -1,10 +1,11 @@
-//! A broker that cannot write to the store steps aside while others can.
+//! A broker that cannot write to the store, or refuses most changes for another reason, steps aside while others can write.
 //!
 //! # Leaving
 //!
 //! The broker acts only when it doubts its access ([`StoreAccess`]) and knows another broker that serves clients. It
 //! steps aside after three results in this order: its probe fails, a witness can write, and its next probe fails, too.
-//! A store that fails or recovers for all brokers never gives that order, so all stay.
+//! A store that fails or recovers for all brokers never gives that order, so all stay. Lasting refusals
+//! ([`RefusalMeter`]) count as a failed probe.
 //!
 //! The control plane then shows the broker as draining. Its partitions, groups and share of the zone cache move as in
 //! a drain. The control plane ignores the command from the last broker that serves.
@@ -27,13 +28,13 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_control_api::{AuthorSource, BrokerInfo, BrokerSessions, Retriable as _};
 use ottla_env::{compiled_once, delay};
-use ottla_object_io::StoreError;
 use ottla_storage::view::View;
 use ottla_storage::witness::StoreAccess;
 use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::late_requests::RefusalMeter;
 use crate::limits::{
     ASIDE_COMMAND_MAX, ASIDE_RELAPSE_WITHIN, PROBE_INTERVAL, RETURN_PROBES_MAX, RETURN_PROBES_MIN,
 };
@@ -46,6 +47,7 @@ pub(crate) type AskWitnesses =
 /// See the module.
 pub(crate) struct AsideWatch {
     pub store: Arc<StoreAccess>,
+    pub refusals: Arc<RefusalMeter>,
     pub view: Arc<View>,
     pub sessions: Arc<dyn BrokerSessions>,
     pub author: AuthorSource,
@@ -70,7 +72,11 @@ impl AsideWatch {
         let mut last: Option<LastReturn> = None;
         for round in 0.. {
             delay(PROBE_INTERVAL).await;
-            if let Some(error) = self.failure_of_this_broker(round).await {
+            let failure = match self.failure_of_this_broker(round).await {
+                None => self.refusals_of_this_broker(round).await,
+                failure => failure,
+            };
+            if let Some(error) = failure {
                 let recent = last.filter(|last| last.at.elapsed() < ASIDE_RELAPSE_WITHIN);
                 let probes = recent.map_or(RETURN_PROBES_MIN, |last| 2 * last.probes);
                 let probes = probes.min(RETURN_PROBES_MAX);
@@ -87,7 +93,7 @@ impl AsideWatch {
     }
 
     /// The store's error, if this broker cannot write while another one can. A drained broker has producers, too.
-    async fn failure_of_this_broker(&self, round: usize) -> Option<StoreError> {
+    async fn failure_of_this_broker(&self, round: usize) -> Option<String> {
         if !self.store.is_in_doubt() {
             return None;
         }
@@ -99,11 +105,28 @@ impl AsideWatch {
             return None;
         }
         // An upload may have succeeded meanwhile, on a store that is only slow.
-        self.store.probe().await.err().filter(|_| self.store.is_in_doubt())
+        let error = self.store.probe().await.err().filter(|_| self.store.is_in_doubt())?;
+        Some(error.to_string())
+    }
+
+    /// The same for a broker that refuses most changes. A broker without a session has its own way to move clients.
+    async fn refusals_of_this_broker(&self, round: usize) -> Option<String> {
+        let is_refusing = || {
+            self.refusals.is_lasting()
+                && !self.is_draining()
+                && !self.metrics.faults.is_active(FaultKind::NoSession)
+        };
+        if !is_refusing() || !(self.any_can_write)(self.witnesses(round)).await {
+            return None;
+        }
+        // A fault of the whole cluster may just have ended.
+        let continues = self.refusals.continue_for(PROBE_INTERVAL).await;
+        (continues && is_refusing())
+            .then(|| "it has refused most changes of its clients".to_owned())
     }
 
     /// Stays out of the metadata until this number of probes has succeeded in a row.
-    async fn stay_aside(&self, mut error: StoreError, probes: u32) {
+    async fn stay_aside(&self, mut error: String, probes: u32) {
         let has_others = || !self.witnesses(0).is_empty();
         let mut succeeded = 0;
         while succeeded < probes {
@@ -115,20 +138,20 @@ impl AsideWatch {
             }
             delay(PROBE_INTERVAL).await;
             // Clients see all brokers again when none is left that serves.
-            self.set_aside((self.is_draining() && has_others()).then_some(&error));
+            self.set_aside((self.is_draining() && has_others()).then_some(error.as_str()));
             match self.store.probe().await {
                 Ok(()) => {
                     succeeded += 1;
                     self.store.clean_up().await;
                 }
-                Err(failure) => (succeeded, error) = (0, failure),
+                Err(failure) => (succeeded, error) = (0, failure.to_string()),
             }
         }
         self.set_aside(None);
     }
 
     /// Publishes whether this broker is aside, and for which error.
-    fn set_aside(&self, error: Option<&StoreError>) {
+    fn set_aside(&self, error: Option<&str>) {
         self.is_aside.send_replace(error.is_some());
         let Some(error) = error else { return self.metrics.faults.end(FaultKind::SteppedAside) };
         let detail = format_args!("other brokers can write, and this one cannot: {error}");

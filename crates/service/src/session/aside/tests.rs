@@ -8,7 +8,7 @@ use ottla_control_api::ControlPlane as _;
 use ottla_control_api::watch::WatchStart;
 use ottla_env::Random;
 use ottla_format::command::RegisterBroker;
-use ottla_model::{BrokerAuthor, BrokerId, ClusterId, ProcessNonce};
+use ottla_model::{BrokerAuthor, BrokerId, ClientKey, ClusterId, ProcessNonce};
 use ottla_object_io::faults::{FaultStore, WriteFault};
 use ottla_object_io::{Store as _, keys, memory};
 use ottla_storage::view::ViewTask;
@@ -16,6 +16,7 @@ use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::broker;
 
 use super::*;
+use crate::late_requests::ChangeOutcome;
 
 const SECOND: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(200);
@@ -44,6 +45,7 @@ impl Watched {
         let answer = others_can_write.clone();
         let watch = Arc::new(AsideWatch {
             store: StoreAccess::new(store.clone(), ClusterId(1), BrokerId(1), Random::seeded(2)),
+            refusals: Arc::default(),
             view,
             sessions: Arc::new(control.clone()),
             author: AuthorSource::fixed(authors[0]),
@@ -54,7 +56,9 @@ impl Watched {
             }),
         });
         let running = watch.clone();
-        tokio::spawn(async move { running.run().await });
+        tokio::spawn(async move {
+            tokio::join!(running.run(), running.refusals.report_to(&running.metrics.faults))
+        });
         Self { watch, control, store, authors, others_can_write, _view: task }
     }
 
@@ -178,4 +182,27 @@ async fn the_return_undoes_a_late_command_and_no_drain() {
     watched.control.step_aside(watched.authors[0]).await.unwrap();
     delay(2 * SECOND).await;
     assert!(!watched.watch.is_draining());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_refuses_most_changes_leaves_if_another_can_write() {
+    let watched = Watched::among(2).await;
+    watched.others_can_write.store(false, Ordering::Relaxed);
+    let refusals = watched.watch.refusals.clone();
+    let client = tokio::spawn(async move {
+        loop {
+            refusals.note(ClientKey::NONE, ChangeOutcome::Refused);
+            delay(SECOND / 4).await;
+        }
+    });
+    delay(LONG).await;
+    assert!(watched.watch.metrics.faults.is_active(FaultKind::RefusesRequests));
+    assert!(!watched.watch.is_draining(), "the others do no better");
+    watched.others_can_write.store(true, Ordering::Relaxed);
+    assert!(watched.until_draining_is(true).await < 5 * SECOND);
+    client.abort();
+    watched.until_draining_is(false).await;
+    delay(LONG).await;
+    assert!(!watched.watch.is_draining());
+    assert_eq!(watched.watch.metrics.faults.active(), []);
 }

@@ -1,19 +1,37 @@
-//! No request that a client has given up acts later (I-LATE).
+//! No request that a client has given up acts later (I-LATE), and a client that still waits is served.
 //!
 //! A client that times out closes its connection and continues elsewhere. Its request may still be in a socket, behind
 //! another request, or in a handler that repeats a command. So the test here runs before a request starts, and again
 //! before each of its commands. A late request gets an error after which clients retry.
 //!
-//! | [`Stake`] | Late when the client has closed its connection | Late after a pause of the broker |
-//! | --- | --- | --- |
-//! | transaction | always | any pause |
-//! | departure from a group | after a pause only | never by itself |
-//! | any other change | unless it closed right after sending | as long as [`CHANGE_WAIT_MAX`] |
+//! | [`Stake`] | Late when the client has closed its connection |
+//! | --- | --- |
+//! | transaction | always |
+//! | departure from a group | after a pause only |
+//! | any other change | unless it closed right after sending |
+//!
+//! A pause of this process makes no request late by itself. It does so only if the request's own time-out has passed, or
+//! if the client's close may still be hidden ([`PausedWait`]).
 //!
 //! A pause that this process does not see, such as a suspended machine, ends its session. Each command therefore carries the
 //! broker epoch under which its request was read, and the connections from before a lost session are closed unread.
 //!
 //! The write path has the rules for batches, and the leader those for commands that are delayed on their way to it.
+//!
+//! | File | Task |
+//! | --- | --- |
+//! | `pauses` | finds the pauses of this process |
+//! | `backlog` | reads ahead after a pause, to find a close behind a full socket |
+//! | `seen_entries` | keeps a request that has waited from the next transaction |
+//! | `deadlines` | gives a handler time again that a pause has taken |
+//! | `refusals` | notices that the broker refuses most requests |
+
+mod backlog;
+pub(crate) mod deadlines;
+pub mod limits;
+mod pauses;
+mod refusals;
+mod seen_entries;
 
 use std::sync::Arc;
 
@@ -22,16 +40,20 @@ use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AuthorSource, CallError, CallFuture, ControlPlane, Query, QueryResult,
 };
-use ottla_env::compiled_once;
+use ottla_env::{compiled_once, delay};
 use ottla_format::command::{CommandBody, CommandReply, EnvelopeSender, NamespaceIdentity};
 use ottla_format::feature_level::ENVELOPES_FROM;
 use ottla_model::{BrokerAuthor, FeatureLevel};
 use ottla_storage::write::has_given_up;
 use tokio::sync::watch;
 
+pub use crate::caller::PausedWait;
 use crate::caller::{RequestOrigin, Stake};
-use crate::limits::CHANGE_WAIT_MAX;
-use crate::pauses::Pauses;
+
+pub use backlog::{Backlog, PausedConnection};
+pub use pauses::{Pause, Pauses};
+pub use refusals::{ChangeOutcome, RefusalMeter};
+pub(crate) use seen_entries::SeenEntries;
 
 /// The facts about a broker that make requests late.
 #[derive(Clone, Debug)]
@@ -55,20 +77,19 @@ impl RequestFence {
 }
 
 /// Whether the client may have given up a request. See the module's table.
-pub fn is_late(request: &RequestOrigin, pauses: &Pauses) -> bool {
-    let pause = pauses.of_request(request.found);
-    let sent = pause.map_or(request.found, |pause| pause.began.min(request.found));
+pub fn is_late(request: &RequestOrigin) -> bool {
+    let sent = request.paused.map_or(request.found, |wait| wait.since.min(request.found));
     let is_given_up = has_given_up(&request.peer_close, sent);
-    match request.stake {
-        Stake::Transaction => pause.is_some() || request.peer_close.noted_at().is_some(),
-        Stake::Departure => pause.is_some() && is_given_up,
-        Stake::None | Stake::Records | Stake::Group | Stake::Change => {
-            is_given_up || pause.is_some_and(|pause| pause.length >= CHANGE_WAIT_MAX)
-        }
-    }
+    let is_left = match request.stake {
+        Stake::Transaction => request.peer_close.noted_at().is_some(),
+        Stake::Departure => request.paused.is_some() && is_given_up,
+        Stake::None | Stake::Records | Stake::Group | Stake::Share | Stake::Change => is_given_up,
+    };
+    is_left || request.paused.is_some_and(|wait| wait.may_be_over)
 }
 
 /// The control plane for commands that have no author of their own.
+#[derive(Clone)]
 pub(crate) struct FencedControl {
     inner: Arc<dyn ControlPlane>,
     /// `None` while the cluster's feature level has no envelopes.
@@ -92,12 +113,9 @@ impl FencedControl {
     pub fn for_request(self, request: RequestOrigin, pauses: Pauses) -> Self {
         Self { request: Some((request, pauses)), ..self }
     }
-}
 
-#[async_trait]
-impl ControlPlane for FencedControl {
-    fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
-        if self.request.as_ref().is_some_and(|(request, pauses)| is_late(request, pauses)) {
+    fn propose_unless_late(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        if self.request.as_ref().is_some_and(|(request, _)| is_late(request)) {
             return Box::pin(std::future::ready(Err(CallError::Withdrawn)));
         }
         let Some(sender) = self.sender.clone() else { return self.inner.propose(command) };
@@ -108,6 +126,20 @@ impl ControlPlane for FencedControl {
                 CommandReply::AuthorFenced => Err(CallError::Withdrawn),
                 _ => Ok(applied),
             }
+        })
+    }
+}
+
+#[async_trait]
+impl ControlPlane for FencedControl {
+    fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        if !self.request.as_ref().is_some_and(|(_, pauses)| pauses.has_just_ended()) {
+            return self.propose_unless_late(command);
+        }
+        let control = self.clone();
+        Box::pin(async move {
+            delay(limits::CLOSES_NOTICED_WITHIN).await;
+            control.propose_unless_late(command).await
         })
     }
 
