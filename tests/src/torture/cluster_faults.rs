@@ -47,6 +47,8 @@ enum Away {
     Ended(Instant),
     /// Its process is stopped.
     Frozen(Instant),
+    /// Its process runs for one step in five. `steps` counts them, from below zero for a pause at the begin.
+    Throttled { until: Instant, steps: i32 },
     /// Its process ends after SIGTERM.
     Draining(Instant),
 }
@@ -142,6 +144,7 @@ impl FaultyCluster {
                 None => continue,
                 Some(Away::Ended(_)) => "down",
                 Some(Away::Frozen(_)) => "frozen",
+                Some(Away::Throttled { .. }) => "throttled",
                 Some(Away::Draining(_)) => "stopped",
             };
             let is_compactor = place >= CONTROLLERS + BROKERS;
@@ -271,9 +274,19 @@ impl FaultyCluster {
         for (place, node) in self.cluster.nodes().enumerate() {
             match self.away[place] {
                 Some(Away::Ended(until)) if until <= now => {}
-                Some(Away::Frozen(until)) if until <= now => {
+                Some(Away::Frozen(until) | Away::Throttled { until, .. }) if until <= now => {
                     node.process()?.signal("CONT").await?;
                     self.away[place] = None;
+                    continue;
+                }
+                Some(Away::Throttled { until, steps }) => {
+                    // One that has ended by itself is found after the fault.
+                    if steps >= 0 && steps % 5 < 2 && node.process()?.check_running().is_ok() {
+                        node.process()?
+                            .signal(if steps % 5 == 0 { "CONT" } else { "STOP" })
+                            .await?;
+                    }
+                    self.away[place] = Some(Away::Throttled { until, steps: steps + 1 });
                     continue;
                 }
                 Some(Away::Draining(until)) if until <= now => {
@@ -353,7 +366,12 @@ impl FaultyCluster {
                 counts.clients.kills += 1;
                 Ok(())
             }
-            22..27 => self.freeze(at, until, counts).await,
+            22..25 => self.freeze(at, until, counts).await,
+            25..27 if self.away[at].is_none() => {
+                self.freeze(at, until, counts).await?;
+                self.away[at] = Some(Away::Throttled { until, steps: -12 });
+                Ok(())
+            }
             27..31 if !self.network.has_client_cut() => {
                 self.network.cut_clients(random, time);
                 counts.client_cuts += 1;

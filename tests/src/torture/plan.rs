@@ -29,6 +29,8 @@ pub enum ProcessEvent {
     Restart,
     /// SIGSTOP for this time.
     Freeze(Duration),
+    /// A pause of more than a second, and then a fifth of the processor for this time.
+    Throttle(Duration),
 }
 
 /// A fault of the object store.
@@ -174,6 +176,9 @@ fn process_events(random: &Random, load: Duration) -> Vec<(Duration, ProcessEven
             4 if kills => ProcessEvent::LoseCheckpoint,
             5 if kills => ProcessEvent::KillTwice(between(random, Duration::ZERO, second / 3)),
             6..8 if restarts => ProcessEvent::Restart,
+            9 if freezes && random.chance(0.5) => {
+                ProcessEvent::Throttle(between(random, 2 * second, 10 * second))
+            }
             8..10 if freezes => {
                 // Mostly shorter than any session, sometimes longer than all of them.
                 let longest = if random.chance(0.25) { 20 } else { 4 };
@@ -185,7 +190,7 @@ fn process_events(random: &Random, load: Duration) -> Vec<(Duration, ProcessEven
             }
         };
         at += pause;
-        if let ProcessEvent::Freeze(time) = event {
+        if let ProcessEvent::Freeze(time) | ProcessEvent::Throttle(time) = event {
             at += time;
         }
         events.push((pause, event));

@@ -208,9 +208,13 @@ impl ProcessFaults<'_> {
                     counts.restarts += 1;
                 }
                 ProcessEvent::Freeze(time) => {
-                    server.process()?.signal("STOP").await?;
-                    delay(time).await;
-                    server.process()?.signal("CONT").await?;
+                    server.process()?.pause(time).await?;
+                    counts.freezes += 1;
+                    continue;
+                }
+                ProcessEvent::Throttle(time) => {
+                    server.process()?.pause(Duration::from_millis(1_200)).await?;
+                    server.process()?.throttle(time).await?;
                     counts.freezes += 1;
                     continue;
                 }

@@ -9,6 +9,9 @@ use super::world::{SECOND_MS, World};
 /// The farthest that a wall clock jumps.
 const CLOCK_JUMP_MS_MAX: u64 = 3_600_000;
 
+/// The longest throttling of a process. It counts as healthy meanwhile, so its clients must make progress.
+const THROTTLE_MS_MAX: u64 = 150_000;
+
 /// The longest time between an event and the second fault that follows it.
 const SECOND_FAULT_MS_MAX: u64 = 1_500;
 /// The share of events that a second fault follows.
@@ -91,6 +94,10 @@ impl World {
         let server = &mut self.servers[at];
         if happens(self.faults.more.disk_error) && server.is_controller() && server.is_up() {
             server.fail_disk();
+        }
+        if happens(self.faults.more.throttle) {
+            self.count_fault("throttle");
+            self.servers[at].throttle_until(self.now_ms + random.below(THROTTLE_MS_MAX));
         }
         self.draw_planned_events(at);
     }
@@ -259,6 +266,7 @@ impl World {
         let now = self.clock.now();
         for server in &mut self.servers {
             server.frozen_until_ms = 0;
+            server.throttle_until(0);
             server.set_faults(&self.faults);
             server.clock.set(now);
             server.clock.drift = 0;

@@ -61,6 +61,8 @@ pub struct MoreFaults {
     pub all_disks: Option<u64>,
     /// A half-broken broker, a wrong name or an operator's mistake, in mean seconds between two.
     pub mistake: Option<u64>,
+    /// A process that runs a fifth of the time, in mean seconds between two.
+    pub throttle: Option<u64>,
 }
 
 /// The longest outage of the store in most seeds, and in the others: longer than all time-outs of clients. All outages
@@ -180,8 +182,9 @@ impl Faults {
         }
     }
 
-    /// Draws how often mistakes happen in a cluster. Seeds without other faults have them too, and show L4 between them.
+    /// Draws how often mistakes happen in a cluster, and how often a process is throttled. Seeds without other faults have them too, and show L4 between them.
     pub fn draw_mistakes(&mut self, random: &Random, machines: usize) {
         self.more.mistake = (machines > 1 && random.chance(0.7)).then(|| 40 + random.below(120));
+        self.more.throttle = random.chance(0.3).then(|| 100 + random.below(200));
     }
 }

@@ -20,6 +20,10 @@ use tokio::time::{Instant, advance, sleep_until};
 use super::log_lines::set_speaker;
 use super::network::{Interface, Network};
 
+/// A throttled process runs for the first part of each period, as under a CPU limit.
+const THROTTLE_PERIOD_MS: u64 = 500;
+const THROTTLE_SHARE_MS: u64 = 100;
+
 pub struct Process {
     interface: Rc<Interface>,
     /// `None` only while it is dropped.
@@ -31,6 +35,7 @@ pub struct Process {
     is_suspended: Cell<bool>,
     /// The end of its last turn.
     reached_ms: Cell<u64>,
+    throttled_until_ms: Cell<u64>,
 }
 
 impl Process {
@@ -51,6 +56,7 @@ impl Process {
             born_ms: Cell::new(now_ms),
             is_suspended: Cell::new(false),
             reached_ms: Cell::new(now_ms),
+            throttled_until_ms: Cell::new(0),
         }
     }
 
@@ -71,8 +77,18 @@ impl Process {
         self.is_suspended.set(true);
     }
 
+    /// Gives the process a fifth of its turns until this time.
+    pub fn throttle_until(&self, until_ms: u64) {
+        self.throttled_until_ms.set(until_ms);
+    }
+
     /// The process's turn, which lasts `turn_ms` and ends at `now_ms`.
     pub fn run_turn(&self, turn_ms: u64, now_ms: u64) {
+        if now_ms < self.throttled_until_ms.get()
+            && now_ms % THROTTLE_PERIOD_MS >= THROTTLE_SHARE_MS
+        {
+            return;
+        }
         let _turn = simulation::enter(self.interface.clone());
         set_speaker(self.interface.address);
         let Some(runtime) = &self.runtime else { return };

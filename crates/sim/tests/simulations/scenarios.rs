@@ -146,3 +146,13 @@ fn simultaneous_edits_of_a_list_keep_each_word() {
 fn a_broker_that_is_cut_off_changes_no_topic_by_its_old_view() {
     assert_rules_hold(Subject::StaleChanges);
 }
+
+#[test]
+fn a_slow_broker_serves_its_clients_and_a_refusing_one_lets_them_move() {
+    assert_rules_hold(Subject::SlowBrokers);
+}
+
+#[test]
+fn writes_resume_whenever_a_majority_of_the_controllers_is_connected() {
+    assert_rules_hold(Subject::BrokenLinks);
+}

@@ -12,6 +12,7 @@
 
 mod appends;
 mod balanced;
+mod broken_links;
 mod classes;
 mod client_view;
 mod clocks;
@@ -35,6 +36,7 @@ mod rights;
 mod rule_defect;
 mod schemas;
 mod share;
+mod slow_brokers;
 mod spare_ids;
 mod stale_changes;
 mod steps;
@@ -124,6 +126,10 @@ pub enum Subject {
     ListEdits,
     /// Changes of topics at a broker with an old view.
     StaleChanges,
+    /// Brokers that are throttled, or refuse their clients.
+    SlowBrokers,
+    /// Controllers that reach only some of the others.
+    BrokenLinks,
 }
 
 struct Scenario {
@@ -135,7 +141,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 29] = [
+    const ALL: [Self; 31] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -165,6 +171,8 @@ impl Subject {
         Self::Appends,
         Self::ListEdits,
         Self::StaleChanges,
+        Self::SlowBrokers,
+        Self::BrokenLinks,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -198,6 +206,8 @@ impl Subject {
             Self::Appends => appends::SCENARIOS,
             Self::ListEdits => list_edits::SCENARIOS,
             Self::StaleChanges => stale_changes::SCENARIOS,
+            Self::SlowBrokers => slow_brokers::SCENARIOS,
+            Self::BrokenLinks => broken_links::SCENARIOS,
         }
     }
 }

@@ -405,6 +405,11 @@ impl Server {
         self.running.iter().for_each(|running| running.process.suspend());
     }
 
+    /// Throttles the present process.
+    pub fn throttle_until(&self, until_ms: u64) {
+        self.running.iter().for_each(|running| running.process.throttle_until(until_ms));
+    }
+
     /// Runs the process's turn, unless it is frozen.
     ///
     /// # Errors
