@@ -106,7 +106,12 @@ async fn scale_a_zone(libraries: impl Iterator<Item = Client>) -> Result<()> {
         let name = format!("read-{}", client.name());
         topic::create(&first, &name, PARTITIONS as i32).await?;
         topics.push(name.clone());
-        let workload = Workload { client, bootstrap: addresses[0].clone(), end: end.clone() };
+        let workload = Workload {
+            client,
+            bootstrap: addresses[0].clone(),
+            end: end.clone(),
+            retries: Workload::usual_retries(),
+        };
         clients.spawn(async move { workload.write_and_read(&name).await.context(name) });
     }
     until_all_write(&first, &topics, &mut clients).await?;

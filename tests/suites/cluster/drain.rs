@@ -99,7 +99,12 @@ async fn run_trial(scratch: &Scratch, cluster: &mut Cluster, trial: u32) -> Resu
     let mut clients = JoinSet::new();
     for (client, name) in CLIENTS.into_iter().zip(topics.clone()) {
         topic::create(&bootstrap, &name, PARTITIONS as i32).await?;
-        let workload = Workload { client, bootstrap: bootstrap.clone(), end: end.clone() };
+        let workload = Workload {
+            client,
+            bootstrap: bootstrap.clone(),
+            end: end.clone(),
+            retries: Workload::usual_retries(),
+        };
         clients.spawn(async move { workload.write_and_read(&name).await.context(name) });
     }
     let (mut longest, mut unused) = (Duration::ZERO, Duration::ZERO);

@@ -38,10 +38,12 @@ pub(super) struct Workload {
     pub bootstrap: String,
     /// The file that ends the pauses.
     pub end: PathBuf,
+    /// `default`, or `many`.
+    pub retries: &'static str,
 }
 
 impl Workload {
-    fn topics(&self) -> [String; 2] {
+    pub fn topics(&self) -> [String; 2] {
         ["plain", "read"].map(|kind| format!("{kind}-{}", self.client.name()))
     }
 
@@ -59,7 +61,7 @@ impl Workload {
         }
     }
 
-    async fn run(self) -> Result<()> {
+    pub async fn run(self) -> Result<()> {
         let [plain, read] = self.topics();
         let without = async { self.write_without_idempotence(&plain).await.context(plain.clone()) };
         let with = async { self.write_and_read(&read).await.context(read.clone()) };
@@ -67,13 +69,16 @@ impl Workload {
     }
 
     /// A busy machine can exhaust the few retries that some libraries have by default. The long form keeps them.
-    fn retries() -> [&'static str; 2] {
-        ["--retries", short_or("many", "default")]
+    pub fn usual_retries() -> &'static str {
+        short_or("many", "default")
     }
 
     async fn produce(&self, client: Client, write: &Write<'_>) -> Result<()> {
         let until = ["--pause-until", self.end.to_str().context("no UTF-8")?];
-        client.produce_with(write, &[until, Self::retries()].concat()).await.context("the producer")
+        client
+            .produce_with(write, &[until, ["--retries", self.retries]].concat())
+            .await
+            .context("the producer")
     }
 
     async fn write_without_idempotence(&self, topic: &str) -> Result<()> {
@@ -102,7 +107,7 @@ impl Workload {
         let read =
             Read { bootstrap: write.bootstrap, topic, partitions: PARTITIONS, count: write.count };
         let consume = async {
-            let options = [["--group", topic], Self::retries()].concat();
+            let options = [["--group", topic], ["--retries", self.retries]].concat();
             let report = match self.client {
                 Client::Kcat => kcat::group(&read, topic).await,
                 Client::Rskafka => self.client.consume(&read).await,
@@ -179,7 +184,12 @@ async fn change_brokers(libraries: impl Iterator<Item = Client>) -> Result<()> {
     cluster.start().await?;
     // The first broker stays to the end.
     let (first, end) = (cluster.brokers[0].bootstrap(), scratch.path().join("end"));
-    let workload = |client| Workload { client, bootstrap: cluster.bootstrap(), end: end.clone() };
+    let workload = |client| Workload {
+        client,
+        bootstrap: cluster.bootstrap(),
+        end: end.clone(),
+        retries: Workload::usual_retries(),
+    };
     let workloads: Vec<_> = libraries.map(workload).collect();
     let topics: Vec<_> = workloads.iter().flat_map(Workload::topics).collect();
     for name in &topics {

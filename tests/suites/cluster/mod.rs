@@ -12,6 +12,7 @@ mod killed_in_zone;
 mod locality;
 mod one_way;
 mod operator;
+mod pauses;
 mod rollback;
 mod spare_ids;
 mod store_away;
