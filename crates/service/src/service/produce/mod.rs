@@ -37,6 +37,7 @@ use tokio::time::Instant;
 use self::need::{RequestFacts, WatchedRequest};
 use super::traffic::TrafficMeter;
 use super::{AclOperation, Caller, ClientChannel, ClientTopic, PartitionsOf, Service, TopicKey};
+use crate::late_requests::is_late;
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
 use crate::routing::libraries::{
@@ -418,7 +419,7 @@ fn client_wait(caller: &Caller, arrival: Instant, timeout: Duration) -> (Instant
     };
     let until_close = ClientWait::Until(request.peer_close.clone());
     match request.paused {
-        Some(wait) if wait.may_be_over || wait.since.elapsed() >= timeout => {
+        Some(wait) if is_late(request) || wait.since.elapsed() >= timeout => {
             (arrival, ClientWait::Over)
         }
         Some(wait) => (wait.since.min(arrival), until_close),
