@@ -293,6 +293,9 @@ pub const PROMOTED_LAG_MAX: u64 = 10_000;
 /// How long a leader that stops waits for its successor.
 pub const TRANSFER_DEADLINE: std::time::Duration = std::time::Duration::from_secs(2);
 
+/// The time in which a leader without a successor can finish the archive itself, before it tries another hand-over.
+pub const TRANSFER_RETRY_PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// How long a listed controller may take to introduce itself at a first start.
 pub const INTRODUCTION_DEADLINE: std::time::Duration = std::time::Duration::from_secs(1);
 

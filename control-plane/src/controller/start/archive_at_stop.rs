@@ -31,8 +31,9 @@ use crate::controller::leader::leadership::ControllerRole;
 use crate::controller::ownership::lease_loan::lend_lease;
 use crate::limits::{
     ARCHIVE_END_LISTING_PAUSE, ARCHIVE_END_POLL, STOP_CATCH_UP_MAX, TRANSFER_DEADLINE,
+    TRANSFER_RETRY_PAUSE,
 };
-use crate::raft::{StateMachine, choose_successor, follows_another, hand_over, hand_over_to};
+use crate::raft::{Raft, StateMachine, choose_successor, follows_another, hand_over, hand_over_to};
 use crate::state::State;
 
 /// A stop that ended before the archive had every acknowledged change.
@@ -100,12 +101,14 @@ impl Controller {
         let has_successor = follows_another(&self.raft);
         let is_last_leader = self.leads() && !has_successor;
         let log = self.log.clone();
+        let raft = self.raft.clone();
         archive.stop_deadline.send_replace(Some(deadline));
         let applied = self.machine.with(State::applied);
         tokio::select! {
             biased;
             () = self.end() => {}
             never = archive_end.follow(applied), if is_last_leader => match never {},
+            never = keep_handing_over(&raft), if is_last_leader => match never {},
         }
         if is_last_leader {
             needed = last_client_change(&log, &archive_end.machine).await;
@@ -150,6 +153,14 @@ impl Controller {
 
     fn leads(&self) -> bool {
         self.control.term().is_ok()
+    }
+}
+
+/// Repeats a hand-over that has failed. While a last leader waits for the store, its followers hear from it and hold no election.
+async fn keep_handing_over(raft: &Raft) -> Infallible {
+    loop {
+        delay(TRANSFER_RETRY_PAUSE).await;
+        hand_over(raft).await;
     }
 }
 

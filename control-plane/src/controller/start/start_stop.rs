@@ -298,10 +298,6 @@ impl Controller {
 
     /// Ends without handing over.
     pub(crate) async fn end(self) {
-        // After a hand-over that has timed out, Raft leads again. Its heartbeats would keep the others from an election
-        // for as long as the archiver waits for the store.
-        self.raft.runtime_config().heartbeat(false);
-        self.raft.runtime_config().elect(false);
         self.tasks.stop().await;
         self.raft_server.close();
         if let Err(error) = self.raft.shutdown().await {
