@@ -204,7 +204,7 @@ fn controller_list(first: usize, spare: Option<usize>) -> String {
     let member = |node: usize, number| {
         format!("{node}@{}:{RPC}", name_of(machine((node - 1) % ZONES.len(), number)))
     };
-    let first = (1..=first).map(|node| member(node, 1));
+    let first = (1..=first).map(|node| member(node, node.div_ceil(ZONES.len()) as u8));
     let all: Vec<_> = first.chain(spare.map(|node| member(node, 2))).collect();
     all.join(",")
 }
@@ -325,7 +325,8 @@ impl Layout {
             let zone = (node - 1) % ZONES.len();
             let mut flags = shared(node, zone, "controller");
             flags.push(flag("data-dir", "/data"));
-            servers.push(place(zone, if node <= controllers { 1 } else { 2 }, flags));
+            let number = if node <= controllers { node.div_ceil(ZONES.len()) as u8 } else { 2 };
+            servers.push(place(zone, number, flags));
         }
         for number in 0..brokers {
             let flags = shared(FIRST_BROKER + number, number % zones, "broker,compactor");
