@@ -11,7 +11,6 @@ use ottla_env::{Clock, Random, delay};
 use ottla_format::feature_level::{EVEN_LEADERS_FROM, INLINE_FROM, LONG_INLINE_FROM};
 use ottla_format::state::inline_length_max;
 use ottla_groups::GroupCoordinator;
-use ottla_groups::streams::ChangelogEnds;
 use ottla_model::{BrokerAuthor, TopicId};
 use ottla_storage::view::View;
 use ottla_storage::write::{BatchWriter, InlineAccess, RouteNeed};
@@ -55,10 +54,8 @@ pub struct Context {
     pub pushed_metrics: PushedMetrics,
     /// The group coordinator.
     pub groups: GroupCoordinator,
-    pub(crate) changelog_ends: Arc<ChangelogEnds>,
     /// The memory of requests and responses.
     pub budgets: Budgets,
-    pub(crate) refusals: Arc<RefusalMeter>,
     /// The wall clock.
     pub clock: Clock,
     pub random: Random,
@@ -74,6 +71,8 @@ pub(crate) struct ProducerServices {
     pub reports: ProducerReports,
     pub holders: CheckedHolders,
     pub seen: SeenEntries,
+    /// It also counts the changes of other clients.
+    pub refusals: Arc<RefusalMeter>,
 }
 
 impl Context {

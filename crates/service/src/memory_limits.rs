@@ -2,7 +2,6 @@
 
 use ottla_storage::budget::{MemoryScale, ScaledBound};
 
-use crate::late_requests::limits::BACKLOGS_BYTES_MAX;
 use crate::limits::{
     CALLS_BYTES_MAX, CONNECTIONS_MAX_DEFAULT, DECODED_CALLS_BYTES_MAX, FETCH_PASSES_BYTES_MAX,
     FETCH_PLANS_BYTES_MAX, FETCH_PLANS_CLIENT_BYTES_MAX, FETCH_POSITIONS_BYTES_MAX,
@@ -43,8 +42,9 @@ pub const FETCH_SESSIONS_BYTES: ScaledBound = ScaledBound::new(8 << 20, FETCH_SE
 /// Positions of consumers. A forgotten one costs a query.
 pub const FETCH_POSITIONS_BYTES: ScaledBound = ScaledBound::new(4 << 20, FETCH_POSITIONS_BYTES_MAX);
 
-/// Bytes that are read ahead after a pause. They last for seconds, so they are part of a node's reserve.
-pub const BACKLOGS_BYTES: ScaledBound = ScaledBound::new(16 << 20, BACKLOGS_BYTES_MAX);
+/// Bytes that are read ahead after a pause. They last for seconds, so they are part of a node's reserve. A default producer
+/// has at most five requests of a megabyte in flight.
+pub const BACKLOGS_BYTES: ScaledBound = ScaledBound::new(16 << 20, 128 << 20);
 
 /// The sum of the budgets that have no setting.
 pub fn request_budgets_bytes(scale: MemoryScale) -> usize {

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use ottla_control_api::{OffsetsTopicQueries, PartitionBounds, TimestampQuery};
 use ottla_env::compiled_once;
+use ottla_groups::streams::ChangelogEnds;
 use ottla_model::{ClientKey, Offset, PartitionId, TimestampMs};
 use ottla_storage::read::{
     FetchParams, FetchPartition, FetchPartitions, FetchedPartition, IsolationLevel, ReadError,
@@ -20,12 +22,23 @@ use crate::offsets_topic::{OFFSETS_TOPIC_ID, OffsetsTopicReader};
 pub struct PartitionReader {
     stored: Arc<Reader>,
     offsets: OffsetsTopicReader,
+    changelog_ends: Arc<ChangelogEnds>,
 }
 
 impl PartitionReader {
     /// A reader over the one of stored records.
     pub fn new(stored: Arc<Reader>, control: Arc<dyn OffsetsTopicQueries>) -> Self {
-        Self { stored, offsets: OffsetsTopicReader::new(control) }
+        Self { stored, offsets: OffsetsTopicReader::new(control), changelog_ends: Arc::default() }
+    }
+
+    /// The offsets of the changelogs that Streams groups ask for.
+    pub(crate) fn changelog_ends(&self) -> Arc<ChangelogEnds> {
+        self.changelog_ends.clone()
+    }
+
+    /// Reads those offsets. Never returns.
+    pub(crate) async fn follow_changelog_ends(&self) {
+        self.changelog_ends.follow(|partition| self.bounds(partition).map(Result::ok)).await;
     }
 
     /// Waits until the view includes everything that the leader had applied at the time of the call.

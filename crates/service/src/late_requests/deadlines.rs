@@ -79,7 +79,6 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
-    use crate::late_requests::pauses::tests::watched;
 
     const WAIT: Duration = Duration::from_secs(5);
 
@@ -102,7 +101,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_handler_has_its_grace_after_a_pause_that_took_its_time() {
-        let pauses = watched().await;
+        let pauses = Pauses::watched().await;
         for pause in [WAIT - DEADLINE_GRACE / 2, WAIT, 10 * WAIT] {
             let [waited, called] = pauses.with_grace(time_after(pause)).await;
             assert_eq!(waited, DEADLINE_GRACE, "{pause:?}");

@@ -41,9 +41,6 @@ pub const BACKLOG_ROUNDS_MAX: u32 = 4;
 /// The bytes of one read of a backlog.
 pub const BACKLOG_CHUNK_BYTES: usize = 32 << 10;
 
-/// The backlogs of all connections. A default producer has at most five requests of a megabyte in flight.
-pub const BACKLOGS_BYTES_MAX: usize = 128 << 20;
-
 /// The least wait of a client for an administrative request. Sarama names a time-out of 3 s and KafkaJS one of 5 s, which
 /// they mean for the controller. Both wait for 30 s.
 pub const CLIENT_WAIT_MIN: Duration = Duration::from_secs(10);

@@ -119,24 +119,27 @@ impl Pulse {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use std::time::Duration;
 
     use tokio::time::advance;
 
     use super::*;
 
-    pub async fn watched() -> Pauses {
-        let pauses = Pauses::default();
-        let watched = pauses.clone();
-        tokio::spawn(async move { watched.watch(|| ()).await });
-        delay(PULSE_INTERVAL).await;
-        pauses
+    impl Pauses {
+        /// Pauses that a task of the test watches.
+        pub(in crate::late_requests) async fn watched() -> Self {
+            let pauses = Self::default();
+            let watched = pauses.clone();
+            tokio::spawn(async move { watched.watch(|| ()).await });
+            delay(PULSE_INTERVAL).await;
+            pauses
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_pause_concerns_the_requests_until_just_after_it() {
-        let pauses = watched().await;
+        let pauses = Pauses::watched().await;
         let before = Instant::now();
         delay(Duration::from_secs(60)).await;
         assert_eq!(pauses.of_request(before, None), None, "an idle process is not paused");
@@ -154,7 +157,7 @@ pub(super) mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_few_stalls_right_after_a_pause_extend_its_backlog() {
-        let pauses = watched().await;
+        let pauses = Pauses::watched().await;
         let concerns_requests = || pauses.of_request(Instant::now(), None).is_some();
         advance(PAUSE_MIN).await;
         assert!(concerns_requests());
@@ -170,7 +173,7 @@ pub(super) mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_run_of_pauses_does_not_add_up() {
-        let pauses = watched().await;
+        let pauses = Pauses::watched().await;
         for _ in 0..10 * PAUSES_KEPT_MAX {
             advance(PAUSE_MIN).await;
             let first = pauses.of_request(Instant::now(), None).unwrap();

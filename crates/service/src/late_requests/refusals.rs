@@ -30,20 +30,20 @@ pub struct RefusalMeter(Mutex<Windows>);
 #[derive(Debug, Default)]
 struct Windows {
     /// The outcomes of the present window. Further clients share [`ClientKey::NONE`].
-    of_clients: BTreeMap<ClientKey, OutcomeCounts>,
+    of_clients: BTreeMap<ClientKey, RefusalCounts>,
     /// The outcomes of all time.
-    total: OutcomeCounts,
+    total: RefusalCounts,
     /// The bad windows in a row.
     bad: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct OutcomeCounts {
+struct RefusalCounts {
     all: u64,
     refused: u64,
 }
 
-impl OutcomeCounts {
+impl RefusalCounts {
     fn add(&mut self, outcome: ChangeOutcome) {
         self.all += 1;
         self.refused += u64::from(outcome == ChangeOutcome::Refused);
@@ -89,7 +89,7 @@ impl RefusalMeter {
         loop {
             let before = self.0.lock().total;
             delay(REFUSAL_WINDOW).await;
-            let OutcomeCounts { all, refused } = self.end_window(before);
+            let RefusalCounts { all, refused } = self.end_window(before);
             if !self.is_lasting() {
                 faults.end(FaultKind::RefusesRequests);
                 continue;
@@ -99,7 +99,7 @@ impl RefusalMeter {
         }
     }
 
-    fn end_window(&self, before: OutcomeCounts) -> OutcomeCounts {
+    fn end_window(&self, before: RefusalCounts) -> RefusalCounts {
         let mut windows = self.0.lock();
         let counts = windows.total.since(before);
         let clients = std::mem::take(&mut windows.of_clients);
@@ -125,7 +125,7 @@ mod tests {
             (0..*count).for_each(|_| meter.note(client, *outcome));
         }
         assert!(meter.0.lock().of_clients.len() <= METERED_CLIENTS_MAX + 1);
-        meter.end_window(OutcomeCounts::default());
+        meter.end_window(RefusalCounts::default());
         meter.is_refusing()
     }
 

@@ -74,11 +74,10 @@ mod tests {
 
     use super::*;
     use crate::late_requests::limits::PAUSE_MIN;
-    use crate::late_requests::pauses::tests::watched;
 
     #[tokio::test(start_paused = true)]
     async fn an_entry_that_is_learned_after_a_pause_does_not_count_before_it() {
-        let pauses = watched().await;
+        let pauses = Pauses::watched().await;
         let seen = SeenEntries::new(pauses.clone());
         let mut all = Vec::new();
         for entry in [1, 2, 3].map(AppliedIndex) {

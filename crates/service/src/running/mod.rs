@@ -14,7 +14,7 @@
 //! | --- | --- |
 //! | loading of groups | `group` |
 //! | refresh of the cluster's settings, which other brokers change, too, and of the inline budget | `context`, `producer_reports` |
-//! | fault detection: an overdue session, a cut network, a lost store, a pause | `session`, `routing::cut_off`, `pauses` |
+//! | fault detection: an overdue session, a cut network, a lost store, a pause | `session`, `routing::cut_off`, `late_requests` |
 //! | (the front ends) | |
 //! | deliveries and dead letters of share groups | `share` |
 //! | writer | `session` |
@@ -40,7 +40,6 @@ use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{AuthorSource, BrokerInfo, ControlPlane, Registration, retry};
 use ottla_env::{Clock, Random, StoppableTask, VitalTasks, compiled_once};
 use ottla_format::command::RegisterBroker;
-use ottla_groups::streams::ChangelogEnds;
 use ottla_groups::{AliasedTopics, GroupCoordinator, GroupMemory, GroupSurroundings};
 use ottla_model::{BrokerAuthor, ClusterId, ProcessNonce};
 use ottla_object_io::Store;
@@ -371,7 +370,7 @@ fn context(
     let mut placements = Placements::new(own);
     placements.listeners.clone_from(&options.listeners);
     let (seen, cut_off) = (view.clone(), placements.cut_off.clone());
-    let changelog_ends = Arc::<ChangelogEnds>::default();
+    let reader = PartitionReader::new(reader, parts.control.clone());
     let groups = GroupCoordinator::new(
         parts.control.clone(),
         author.clone(),
@@ -380,7 +379,7 @@ fn context(
             topics: Arc::new(AliasedTopics {
                 view: view.clone(),
                 store: parts.security.store.clone(),
-                changelog_ends: changelog_ends.clone(),
+                changelog_ends: reader.changelog_ends(),
             }),
         },
         parts.random.clone(),
@@ -399,7 +398,7 @@ fn context(
         control: control.clone(),
         view,
         placements,
-        reader: PartitionReader::new(reader, control.clone()),
+        reader,
         writer,
         producers: ProducerServices {
             record_check: RecordCheck::new(options.check_large_batches),
@@ -408,12 +407,11 @@ fn context(
             reports: ProducerReports::default(),
             seen: SeenEntries::new(Pauses::default()),
             holders: Default::default(),
+            refusals: Arc::default(),
         },
         pushed_metrics: PushedMetrics::new(control, parts.metrics.clone()),
         groups,
         budgets: Budgets::new(&options.edge, &parts.metrics),
-        refusals: Arc::default(),
-        changelog_ends,
         options,
         clock: parts.clock.clone(),
         random,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use ottla_control_api::AuthorSource;
 use ottla_storage::witness::{StoreAccess, WitnessFacts};
 use ottla_storage::zone::ZoneMember;
@@ -24,7 +23,7 @@ pub(super) fn peer_watches(
     author: AuthorSource,
 ) -> (CutOffWatch, AsideWatch) {
     let (view, session) = (context.view.clone(), context.placements.session.clone());
-    let refusals = context.refusals.clone();
+    let refusals = context.producers.refusals.clone();
     member.offer_witness(WitnessFacts {
         store: store.clone(),
         brokers: Box::new(move || session.vouches().then(|| view.brokers())),
@@ -34,7 +33,7 @@ pub(super) fn peer_watches(
     let cut_off = CutOffWatch::new(&member, own.clone(), context.view.clone(), cut_off.clone());
     let aside = AsideWatch {
         store,
-        refusals: context.refusals.clone(),
+        refusals: context.producers.refusals.clone(),
         view: context.view.clone(),
         sessions: context.control.clone(),
         author,
@@ -72,7 +71,7 @@ pub(super) async fn detect_faults(
             among_others,
             context.recall_clients(&author),
             pauses.watch(|| context.producers.seen.note(context.view.applied())),
-            context.refusals.report_to(&metrics.faults),
+            context.producers.refusals.report_to(&metrics.faults),
         );
     };
     tokio::select! {
@@ -86,14 +85,13 @@ pub(super) async fn detect_faults(
 /// Loads groups with members, releases those that move, and expires their old offsets, until the broker stops.
 /// It also reads the ends of changelogs for them.
 pub(super) async fn load_groups(context: Arc<Context>) {
-    let bounds = |partition| context.reader.bounds(partition).map(Result::ok);
     tokio::select! {
         biased;
         () = context.until_draining() => {}
         () = context.groups.load_groups_with_members() => {}
         () = context.groups.release_moved_groups() => {}
         () = context.groups.expire_offsets() => {}
-        () = context.changelog_ends.follow(bounds) => {}
+        () = context.reader.follow_changelog_ends() => {}
     }
 }
 

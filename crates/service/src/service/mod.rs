@@ -257,7 +257,7 @@ impl Service {
 
     /// The outcomes of the changes that clients ask for.
     pub fn refusals(&self) -> &Arc<RefusalMeter> {
-        &self.context.refusals
+        &self.context.producers.refusals
     }
 
     /// The control plane for the commands of a caller's request. Code in this process makes its request now.
