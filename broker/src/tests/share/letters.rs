@@ -160,6 +160,45 @@ async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn letters_wait_for_the_consent_of_a_topic_that_has_begun_to_validate() {
+    let _network = TestNetwork::default().enter();
+    let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
+    let mut a = Sharer::start_on(client_of(&world, "root").await, "a").await;
+    create(&mut a.client, "failed").await;
+    add_user(&mut a.client, "alice").await;
+    let service = world.broker.service();
+    for (kind, name, operation) in [
+        (ResourceType::Group, "g", AclOperation::All),
+        (ResourceType::Topic, "failed", AclOperation::Write),
+    ] {
+        let entry = SecurityEntry::Acl(AclBinding {
+            resource: AclResource { kind, pattern: PatternType::Literal, name: name.into() },
+            principal: Principal::user("alice"),
+            host: "*".into(),
+            operation,
+            permission: AclPermission::Allow,
+        });
+        assert!(service.security().store.change(vec![SecurityChange::Put(entry)]).await[0].is_ok());
+    }
+    let configure = requests::configure(Some("g"), &[(TOPIC, "failed")]);
+    let mut alice = client_of(&world, "alice").await;
+    assert_eq!(alice.call(1, &configure).await.responses[0].error_code, 0);
+    a.write(1).await;
+    a.acquire(9).await;
+
+    let set_in_topic = async |client: &mut Client, config| {
+        let mut configure = requests::configure(Some("failed"), &[config]);
+        configure.resources[0].resource_type = 2;
+        assert_eq!(client.call(1, &configure).await.responses[0].error_code, 0);
+    };
+    set_in_topic(&mut a.client, ("ottla.schema.validation", "id")).await;
+    a.acknowledge(0..1, &[REJECT]).await;
+    assert_eq!(letters(&mut a.client).await.len(), 0);
+    set_in_topic(&mut a.client, ("errors.deadletterqueue.group.enable", "true")).await;
+    assert_eq!(letters(&mut a.client).await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_letter_names_the_alias_if_its_owner_may_describe_only_that() {
     let _network = TestNetwork::default().enter();
     let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;

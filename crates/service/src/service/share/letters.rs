@@ -188,7 +188,10 @@ impl Service {
         decompression: &Mutex<()>,
     ) -> Result<bool, ServiceError> {
         let (context, source) = (&*self.context, due.source);
-        let topic = self.letter_topic(self.resolver(caller).of_stored(), &due.topic)?;
+        let resolver = self.resolver(caller).of_stored();
+        let topic = self.letter_topic(resolver, &due.topic)?;
+        // The topic may have begun to validate since the letters were directed to it.
+        self.check_skipped_validation(resolver, &topic)?;
         let origin = self.letter_origin(caller, source)?;
         let planned = due.planned.filter(|target| target.topic == topic.id);
         let target =
