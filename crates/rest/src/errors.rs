@@ -55,10 +55,14 @@ pub fn of_topic(topic: &str, error: impl Into<ServiceError>) -> HttpError {
         Kind::TopicDenied => {
             failure(DENIED, format!("not authorized for the topic {}", quoted(topic)))
         }
-        Kind::InvalidTopic => failure(
-            UNPROCESSABLE,
-            format!("{} is an illegal name, or that of a read-only topic", quoted(topic)),
-        ),
+        Kind::InvalidTopic => {
+            let text =
+                format!("{} is an illegal name, or that of a read-only topic", quoted(topic));
+            match error.message() {
+                "" => failure(UNPROCESSABLE, text),
+                reason => failure(UNPROCESSABLE, format!("{text}: {reason}")),
+            }
+        }
         Kind::BatchTooLarge => failure(RECORD_TOO_LARGE, error.to_string()),
         Kind::InvalidRecord | Kind::InvalidTimestamp => failure(RECORD_REFUSED, error.to_string()),
         _ => of_service(error),
