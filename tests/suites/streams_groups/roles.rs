@@ -45,7 +45,7 @@ async fn an_application_without_records_comes_to_balance() -> Result<()> {
     let scratch = Scratch::new("streams-groups-idle")?;
     let node = start_node(&scratch).await?;
     let mut count = WordCount::new(&scratch, &node.bootstrap()).await?;
-    // Clients do not know the end of an empty changelog, so these warm-ups end after two such intervals.
+    // Clients do not know the end of an empty changelog, so these tasks move by the ends that the broker reads.
     count.configure(&format!("{SHORT_HEARTBEATS},streams.task.offset.interval.ms=15000")).await?;
     let _first = count.start("first", &["num.stream.threads=2"])?;
     count.watch_members(0, |instances| are_balanced(instances, &["first"])).await?;

@@ -90,7 +90,8 @@ pub enum ClusterCommand {
     ///
     /// The command connects to the advertised addresses, as a Kafka client does. It creates a topic
     /// whose name begins with `ottla-test-`, and deletes it. It also describes a group of that
-    /// name at each broker, which fails if another broker answers at the address.
+    /// name at each broker, which fails if another broker answers at the address. That needs
+    /// DESCRIBE on those groups; without it, the command only checks that the addresses differ.
     Test(NodeArgs),
     /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///
