@@ -326,7 +326,8 @@ impl Layout {
             let mut flags = shared(node, zone, "controller");
             flags.push(flag("data-dir", "/data"));
             let number = if node <= controllers { node.div_ceil(ZONES.len()) as u8 } else { 2 };
-            servers.push(place(zone, number, flags));
+            servers
+                .push(ServerPlace { is_spare: node > controllers, ..place(zone, number, flags) });
         }
         for number in 0..brokers {
             let flags = shared(FIRST_BROKER + number, number % zones, "broker,compactor");
