@@ -155,7 +155,13 @@ impl World {
                 server.frozen_until_ms = until_ms;
             }
         }
-        self.within(STOP_MS_MAX, "the stop has missed the end of the archive", |world| {
+        // A successor whose loan has lapsed first waits for the lease.
+        self.pass(TRANSFER_DEADLINE.as_millis() as u64)?;
+        self.within(STOP_MS_MAX / 2, "the hand-over was not repeated", |world| {
+            world.leader().is_some_and(|at| at != leader)
+        })?;
+        self.until_clients_write(None, RETURN_MS_MAX)?;
+        self.within(STOP_MS_MAX / 2, "the stop has missed the end of the archive", |world| {
             !world.servers[leader].is_up()
         })?;
         self.servers[leader].store.set_rates(FaultRates::default());
