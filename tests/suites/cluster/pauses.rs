@@ -24,6 +24,9 @@ const THROTTLED_FOR: Duration = Duration::from_secs(15);
 const COPIERS: [Client; 4] =
     [Client::Confluent, Client::FranzGo, Client::Sarama, Client::KafkaPython];
 
+/// The start of the name of an application that calls the methods for operators.
+const ADMIN: &str = "admin of";
+
 /// The errors of applications, by their names.
 type SeenErrors = BTreeMap<String, String>;
 
@@ -49,7 +52,8 @@ async fn no_library_gets_an_error_from_pauses_that_kafka_spares_it() -> Result<(
     let mut ottla = Ottla::start_new(&scratch).await?;
     let mut on_ottla = errors_at(&scratch, "ottla", &ottla.bootstrap(), ottla.process()?).await?;
     println!("errors on Kafka: {on_kafka:#?}\nerrors on Ottla: {on_ottla:#?}");
-    on_ottla.retain(|application, _| !on_kafka.contains_key(application));
+    // The drivers for operators fail on Kafka even without a pause, for example when a change is not visible at once.
+    on_ottla.retain(|name, _| name.starts_with(ADMIN) || !on_kafka.contains_key(name));
     ensure!(on_ottla.is_empty(), "{on_ottla:#?}");
     scratch.done();
     Ok(())
@@ -87,7 +91,7 @@ async fn errors_at(
     until_all_write(bootstrap, &topics, &mut JoinSet::new()).await?;
     for client in Client::ADMINS {
         let work = administer(workload(client));
-        applications.spawn(async move { (format!("admin of {}", client.name()), work.await) });
+        applications.spawn(async move { (format!("{ADMIN} {}", client.name()), work.await) });
     }
 
     for pause_ms in PAUSES_MS {
