@@ -47,7 +47,7 @@ enum Away {
     Ended(Instant),
     /// Its process is stopped.
     Frozen(Instant),
-    /// Its process runs for one step in five. `steps` counts them, from below zero for a pause at the begin.
+    /// Its process runs for one step in five. `steps` counts them, from below zero for a pause at the start.
     Throttled { until: Instant, steps: i32 },
     /// Its process ends after SIGTERM.
     Draining(Instant),
@@ -272,6 +272,11 @@ impl FaultyCluster {
         self.network.end_cuts(now);
         let mut has_new_processes = false;
         for (place, node) in self.cluster.nodes().enumerate() {
+            // A throttled process runs, so it can end by itself like any other.
+            let is_throttled = matches!(self.away[place], Some(Away::Throttled { .. }));
+            if is_throttled && node.process()?.check_running().is_err() {
+                self.away[place] = None;
+            }
             match self.away[place] {
                 Some(Away::Ended(until)) if until <= now => {}
                 Some(Away::Frozen(until) | Away::Throttled { until, .. }) if until <= now => {
@@ -280,8 +285,7 @@ impl FaultyCluster {
                     continue;
                 }
                 Some(Away::Throttled { until, steps }) => {
-                    // One that has ended by itself is found after the fault.
-                    if steps >= 0 && steps % 5 < 2 && node.process()?.check_running().is_ok() {
+                    if steps >= 0 && steps % 5 < 2 {
                         node.process()?
                             .signal(if steps % 5 == 0 { "CONT" } else { "STOP" })
                             .await?;
