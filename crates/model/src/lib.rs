@@ -10,6 +10,7 @@ mod archive;
 mod broker;
 mod client_key;
 mod client_zones;
+mod crc32c_join;
 pub mod cut;
 mod endpoint;
 mod extent;
@@ -38,6 +39,7 @@ pub use archive::ArchiveLine;
 pub use broker::{Az, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ProcessNonce};
 pub use client_key::ClientKey;
 pub use client_zones::{AddressBlock, ClientZones, NotClientZones};
+pub use crc32c_join::crc32c_join;
 pub use endpoint::{
     BrokerProfile, Endpoint, HostPort, NotHostPort, SOFTWARE_VERSION, is_listener_name, is_loopback,
 };

@@ -351,8 +351,8 @@ fn reseal(
         .ok_or(BatchError::Length(length_field))?;
     let change =
         crc32c::crc32c(&original[ATTRIBUTES_AT..]) ^ crc32c::crc32c(&changed[ATTRIBUTES_AT..]);
-    // Combining with the checksum 0 only shifts.
-    let shifted = crc32c::crc32c_combine(change, 0, body_bytes);
+    // A join with the checksum 0 only shifts.
+    let shifted = ottla_model::crc32c_join(change, 0, body_bytes as u64);
     let crc = u32::from_be_bytes(array(original, CRC_AT)) ^ shifted;
     changed[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
     Ok(())
