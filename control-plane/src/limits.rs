@@ -48,6 +48,12 @@ pub const LOG_POSITION_MAX: u64 = 1 << 62;
 /// append, to be applied or sent to a peer. Older ones are read from disk.
 pub const LOG_CACHE_BYTES: usize = 16 * 1024 * 1024;
 
+/// The zeros behind a short write that makes a segment longer: some hundred small commits, and a millisecond of a slow disk.
+pub const LOG_ZEROS_BYTES: u64 = 256 * 1024;
+
+/// The longest write that is followed by them.
+pub const LOG_SHORT_WRITE_BYTES: usize = 32 * 1024;
+
 /// Writes that may wait for the log's writer. openraft has few in flight; a full queue makes it wait.
 pub const LOG_QUEUE: usize = 1_024;
 
@@ -139,6 +145,10 @@ pub const NAMESPACE_REPORT_LIFE: std::time::Duration = std::time::Duration::from
 /// The longest time that a client's command waits at the leader before it is proposed. Clients can give up after a
 /// few seconds.
 pub const COMMAND_HELD_MAX: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// How long a controller that is about to lead holds commands for its term: several times the syncs and round trips of a
+/// hand-over.
+pub const ELECTION_HOLD_MAX: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// How long a call waits for its answer. A healthy control plane answers within a few
 /// milliseconds; after this the outcome is unknown, and callers find out by repeating the call.
@@ -239,6 +249,15 @@ pub const APPEND_BYTES_MAX: usize = 1024 * 1024;
 
 /// Entries in one append to a follower. The bytes bound all but the smallest.
 pub const APPEND_ENTRIES_MAX: u64 = 4_096;
+
+/// Bytes of appends that a follower has not answered, beyond which the leader sends it no further one.
+pub const APPEND_WINDOW_BYTES: usize = 8 * 1024 * 1024;
+
+/// The number of those appends. Later entries then share one.
+pub const APPENDS_IN_FLIGHT_MAX: usize = 32;
+
+/// Early replies that wait for one broker. It has eight commands in flight at most, and the leader answers them all too.
+pub const EARLY_REPLIES_WAITING: usize = 64;
 
 /// How long a follower may take to receive and sync entries, before they are sent to it again.
 pub const APPEND_DEADLINE: std::time::Duration = std::time::Duration::from_secs(2);

@@ -361,3 +361,37 @@ async fn a_full_disk_says_so() {
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     assert!(error.to_string().contains("is full"), "{error}");
 }
+
+#[test]
+fn short_writes_replace_zeros_which_outlast_a_crash_and_not_a_stop() {
+    let disk = MemoryDisk::default();
+    let directory = disk.directory("");
+    let open_log = || open(directory.clone(), IDENTITY, LogOptions::default(), Default::default());
+    let length = || directory.read(&super::segment_name(0)).unwrap().len() as u64;
+    let mut journal = open_log().unwrap().journal;
+    journal.write(&[LogWrite::Vote(vote(1)), append(1, 0..1)]).unwrap();
+    let with_zeros = length();
+    for index in 1..100 {
+        journal.write(&[append(1, index..index + 1)]).unwrap();
+    }
+    let frames = journal.segments()[0].end;
+    assert!(length() == with_zeros && frames < with_zeros, "{frames} of {with_zeros} bytes");
+    let mut opened = open_log().unwrap();
+    assert_eq!((opened.ends().1, length()), (Some(id(1, 99)), with_zeros));
+    opened.journal.remove_zeros().unwrap();
+    assert_eq!(length(), frames);
+}
+
+#[test]
+fn a_segment_that_is_closed_early_loses_its_zeros() {
+    let disk = MemoryDisk::default();
+    let open_with = |options| open(disk.directory(""), IDENTITY, options, Default::default());
+    let mut journal = open_with(LogOptions::default()).unwrap().journal;
+    journal.write(&[LogWrite::Vote(vote(1)), append(1, 0..20)]).unwrap();
+    let mut journal = open_with(OPTIONS).unwrap().journal;
+    journal.write(&[append(1, 20..21)]).unwrap();
+    assert_eq!(journal.segments().len(), 2);
+    let after = disk.after(PowerLoss::LosesAll);
+    let opened = open(after.directory(""), IDENTITY, OPTIONS, Default::default()).unwrap();
+    assert_eq!(opened.ends().1, Some(id(1, 20)));
+}

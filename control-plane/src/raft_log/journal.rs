@@ -12,6 +12,13 @@
 //! its name are durable. Each segment is written by one version of Ottla, which its header names:
 //! the first write after an upgrade begins another.
 //!
+//! # Zeros ahead
+//!
+//! The sync of a write that makes a file longer must also write the file's metadata, and on a file
+//! system with a journal it waits for the data of other files. So a short write that makes the segment
+//! longer is followed by zeros, which the next writes replace. Long writes get none, because the zeros
+//! would double their bytes. Only the last segment has any, and a stop removes them.
+//!
 //! # Errors
 //!
 //! The first error ends the journal. After a failed sync nobody knows which pages reached the disk,
@@ -33,6 +40,7 @@ use tokio::time::Instant;
 use super::entry_table::LogEntry;
 use super::recovery::{RecoveredLog, SegmentSpan};
 use super::{FrameLocation, LogIdentity, VOTE_FILE, segment_name};
+use crate::limits::{LOG_SHORT_WRITE_BYTES, LOG_ZEROS_BYTES};
 
 /// Every proposal fits a frame, with its log id.
 const _: () = assert!(crate::limits::COMMAND_BYTES_MAX + 1024 < FRAME_BODY_BYTES_MAX);
@@ -83,6 +91,8 @@ pub struct Journal {
     /// The segments; the last one is written to.
     segments: Vec<SegmentSpan>,
     active: Option<Arc<dyn DiskFile>>,
+    /// The end of the zeros behind the last frame, if it is beyond that frame.
+    zeroed: LogPosition,
     /// Encoded and not yet written.
     buffer: Vec<u8>,
     /// Whether something in the buffer or the active segment is not synced.
@@ -105,12 +115,14 @@ impl Journal {
         recovered: &RecoveredLog,
     ) -> io::Result<Self> {
         let last = recovered.segments.last();
+        let zeros = if recovered.is_tail_zeros { recovered.torn_bytes } else { 0 };
         let active = last.map(|span| directory.open(&segment_name(span.start))).transpose()?;
         Ok(Self {
             directory,
             identity,
             segment_bytes,
             active,
+            zeroed: last.map_or(0, |span| span.end + zeros),
             buffer: Vec::new(),
             unsynced: false,
             synced: last.map_or(0, |span| span.end),
@@ -185,6 +197,18 @@ impl Journal {
         Ok(())
     }
 
+    /// Removes the zeros behind the last frame. The next sync makes that durable.
+    pub fn remove_zeros(&mut self) -> io::Result<()> {
+        match (&self.active, self.segments.last()) {
+            (Some(file), Some(span)) if self.zeroed > span.end => {
+                self.zeroed = 0;
+                self.unsynced = true;
+                file.truncate(span.end - span.start)
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn append(&mut self, serial: u64, entry: &LogEntry) -> WrittenEntry {
         let frame = self.encode(&LogFrame::Entry(entry.entry.clone()));
         let index = entry.entry.id.index;
@@ -222,6 +246,12 @@ impl Journal {
             && !self.buffer.is_empty()
         {
             let offset = span.end - span.start - self.buffer.len() as u64;
+            if span.end > self.zeroed && self.buffer.len() <= LOG_SHORT_WRITE_BYTES {
+                let room = self.segment_bytes.saturating_sub(span.end - span.start);
+                let zeros = room.min(LOG_ZEROS_BYTES);
+                self.buffer.resize(self.buffer.len() + zeros as usize, 0);
+                self.zeroed = span.end + zeros;
+            }
             file.write_at(&self.buffer, offset)?;
         }
         self.buffer.clear();
@@ -235,7 +265,14 @@ impl Journal {
         }
         self.encode_committed();
         self.flush()?;
-        if let (Some(file), Some(span)) = (&self.active, self.segments.last()) {
+        self.sync_file(time)
+    }
+
+    /// Syncs the active segment if it has changed, and writes nothing.
+    fn sync_file(&mut self, time: &mut Duration) -> io::Result<()> {
+        if let (Some(file), Some(span)) = (&self.active, self.segments.last())
+            && self.unsynced
+        {
             let began = Instant::now();
             file.sync()?;
             *time += began.elapsed();
@@ -258,6 +295,9 @@ impl Journal {
             }
             Some(_) => {
                 self.sync(&mut written.sync_time)?;
+                // Before the next segment exists: they would be damage there.
+                self.remove_zeros()?;
+                self.sync_file(&mut written.sync_time)?;
                 written.filled_segment = true;
                 self.segments.last().map_or(0, |span| span.end)
             }

@@ -41,8 +41,8 @@
 //! # Decided against
 //!
 //! A key-value store for the log: sled syncs with `sync_file_range`, which is no barrier against
-//! power loss, and needs many times the live space under a log's load. Preallocation: it would save
-//! a metadata write per sync, and makes zeros in the tail an ordinary sight.
+//! power loss, and needs many times the live space under a log's load. Recycled segments: their old
+//! frames could pass for new ones, and long writes gain little from them.
 
 mod entry_table;
 mod error;

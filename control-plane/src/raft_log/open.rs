@@ -121,7 +121,7 @@ fn make_durable(directory: &dyn Directory, recovered: &RecoveredLog) -> io::Resu
     if let Some(last) = recovered.segments.last() {
         let name = segment_name(last.start);
         let file = directory.open(&name)?;
-        if recovered.torn_bytes > 0 {
+        if recovered.torn_bytes > 0 && !recovered.is_tail_zeros {
             tracing::warn!(
                 file = directory.describe(&name),
                 bytes = recovered.torn_bytes,

@@ -79,6 +79,8 @@ pub struct RecoveredLog {
     pub synced: LogPosition,
     /// Bytes behind the end of the last segment that must be cut off.
     pub torn_bytes: u64,
+    /// Whether all of those are zeros, as the journal writes them ahead. Those can stay.
+    pub is_tail_zeros: bool,
     /// The last segment, if it was torn within its header: it is removed and not in `segments`.
     pub torn_segment: Option<LogPosition>,
 }
@@ -238,6 +240,7 @@ impl LogRecovery {
                         return Err(damaged(start, at, error.to_string()));
                     }
                     self.log.torn_bytes = rest.len() as u64;
+                    self.log.is_tail_zeros = rest.iter().all(|byte| *byte == 0);
                     self.tail = Some((start, at as u64, error.to_string()));
                     break;
                 }

@@ -91,7 +91,14 @@ impl LogWriterTask {
                     // A failure is remembered; nobody waits for a marker.
                     let _ = self.publish(marked.map(|()| WrittenBatch::default()));
                 }
-                WriterStep::End => return self.write(&mut batch).await,
+                WriterStep::End => {
+                    self.write(&mut batch).await;
+                    if self.in_use {
+                        // Zeros that stay do no harm.
+                        let _ = self.with_journal(Journal::remove_zeros);
+                    }
+                    return;
+                }
             }
         }
     }

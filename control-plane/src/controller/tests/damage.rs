@@ -38,11 +38,11 @@ async fn a_corrupted_checkpoint_is_rebuilt() {
     controller.stop().await;
 }
 
-/// The bytes that a further entry appends to a segment.
-fn next_frame(segment: &[u8]) -> Vec<u8> {
+/// The length of a segment's frames, and the bytes that a further entry appends to them.
+fn next_frame(segment: &[u8]) -> (usize, Vec<u8>) {
     let start = SegmentHeader::decode(segment).unwrap().start;
     let (mut at, mut last, mut synced) = (SEGMENT_HEADER_BYTES, None, 0);
-    while at < segment.len() {
+    while segment[at..].iter().any(|byte| *byte != 0) {
         let (header, frame, length) = LogFrame::decode(&segment[at..], start + at as u64).unwrap();
         if let LogFrame::Entry(entry) = frame {
             last = Some(entry.id);
@@ -58,7 +58,7 @@ fn next_frame(segment: &[u8]) -> Vec<u8> {
         synced,
         &mut out,
     );
-    out
+    (at, out)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,11 +67,13 @@ async fn a_tail_torn_at_any_byte_is_dropped_and_all_that_was_acknowledged_is_the
     std::fs::remove_dir_all(data_dir.join("controller/checkpoint")).unwrap();
     let segment = last_segment(&data_dir);
     let whole = std::fs::read(&segment).unwrap();
-    let next = next_frame(&whole);
+    let (frames, next) = next_frame(&whole);
     let garbage: Vec<u8> = (0..5_000u32).map(|at| at as u8).collect();
     let tails = (0..=next.len()).map(|cut| &next[..cut]).chain([garbage.as_slice()]);
     for (at, tail) in tails.enumerate() {
-        std::fs::write(&segment, [whole.as_slice(), tail].concat()).unwrap();
+        // Every other one has replaced the zeros that the journal writes ahead.
+        let zeros = vec![0; at % 2 * 500];
+        std::fs::write(&segment, [&whole[..frames], tail, &zeros].concat()).unwrap();
         let copy = data_dir.with_extension(format!("torn{at}"));
         copy_tree(&data_dir, &copy);
         let (controller, after) = restarted(&copy).await;
