@@ -100,14 +100,15 @@ pub use offsets_topic::{
     first_offset_at, initial_offsets_topic, offsets_partition, time_of_offset,
 };
 pub use ottla_format::command::typed as commands;
-pub use plane::{AppliedCommand, CallFuture, ControlPlane, TypedCalls};
+pub use plane::{AppliedCommand, CallFuture, ControlPlane, TypedCalls, command_window};
 pub use producer_ids::ProducerIdAllocation;
 pub use query::{Query, QueryResult, queries};
 pub use retry::{BackOff, Retriable, retry};
 pub use session_status::{SESSION_GRACE, SESSION_OVERDUE_MIN, SessionStatus};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use share::{
-    DueLetters, SHARE_PAGE, ShareConfigs, ShareControl, ShareCursors, ShareNumber, ShareProgress,
+    ChangedDeliveries, DueLetters, SHARE_PAGE, ShareConfigs, ShareControl, ShareCursors,
+    ShareNumber, ShareProgress,
 };
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
 pub use survey::{

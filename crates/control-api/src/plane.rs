@@ -3,14 +3,16 @@
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use ottla_format::command::{CommandBody, CommandReply};
+use ottla_format::feature_level::COMMAND_WINDOW_FROM;
+use ottla_format::limits::COMMAND_WINDOW;
 use ottla_format::wire_value::{ReplyKind, TypedRequest, wire_struct};
-use ottla_model::AppliedIndex;
+use ottla_model::{AppliedIndex, FeatureLevel};
 
 use crate::watch::{Watch, WatchStart};
 use crate::{
-    BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases, MergeControl,
-    MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult,
-    ShareControl, Surveys, SweepControl, TopicCommands, TransactionControl,
+    BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases,
+    MergeControl, MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query,
+    QueryResult, ShareControl, Surveys, SweepControl, TopicCommands, TransactionControl,
 };
 
 /// The reply of a call in flight; its message was already handed over.
@@ -101,6 +103,11 @@ async fn typed_result<K: ReplyKind<QueryResult>>(
 }
 
 impl<C: ControlPlane + ?Sized> TypedCalls for C {}
+
+/// The inline flushes that a broker may have in flight at a feature level, and its changes of deliveries.
+pub fn command_window(level: FeatureLevel) -> usize {
+    if level >= COMMAND_WINDOW_FROM { COMMAND_WINDOW } else { 1 }
+}
 
 /// Checks that a reply has one result for each of the `count` parts of its request.
 pub(crate) fn one_each<T>(count: usize, results: Vec<T>) -> Result<Vec<T>, CallError> {

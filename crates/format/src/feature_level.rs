@@ -141,6 +141,12 @@ pub const PIPELINE_OWNERS_FROM: FeatureLevel = FeatureLevel(16);
 /// From this level on, every broker cancels a forwarded request when its client has given it up.
 pub const FORWARDS_CANCELLED_FROM: FeatureLevel = FeatureLevel(16);
 
+/// From this level on, a broker can have several inline flushes in flight, and several changes of deliveries.
+pub const COMMAND_WINDOW_FROM: FeatureLevel = FeatureLevel(16);
+
+/// A controller that knows this level reads the last piece of the archive in the loan of a lease.
+pub const LENT_PIECE_FROM: FeatureLevel = FeatureLevel(16);
+
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.
 pub fn of_version(levels: &[FeatureLevel], version: u8) -> Option<FeatureLevel> {

@@ -5,6 +5,9 @@
 //! again: they decide what `apply` does, so none changes without a feature level (see
 //! `crates/state/src/semantics.rs`, which lists them).
 
+/// The inline flushes that a broker has in flight, and its changes of deliveries. The state keeps as many replies.
+pub const COMMAND_WINDOW: usize = 4;
+
 /// The longest id of a group: as long as a topic's name.
 pub const GROUP_ID_BYTES_MAX: usize = 249;
 

@@ -117,7 +117,9 @@ impl Context {
         let equal_part = self.cluster.inline_terms().rate;
         let rate =
             self.producers.reports.granted().filter(|_| equal_part > 0).unwrap_or(equal_part);
-        InlineAccess { rate, length_max: inline_length_max(self.cluster.feature_level()), need }
+        let level = self.cluster.feature_level();
+        let window = ottla_control_api::command_window(level);
+        InlineAccess { rate, length_max: inline_length_max(level), window, need }
     }
 
     /// Whether a client of these topics sees [spare ids](crate::routing::spare_ids); `None` when the leader does not tell. A load

@@ -84,6 +84,8 @@ pub(crate) struct Accumulator {
     /// Oldest first. Bounded by the byte budget.
     full: VecDeque<Buffer>,
     inline: InlineQueue,
+    /// The most inline flushes in flight that a request has permitted.
+    pub inline_window: usize,
     routes: RoutePolicy,
     /// The open buffer is worth a PUT, and all its connections had full pipelines when last looked
     /// at.
@@ -132,6 +134,7 @@ impl Accumulator {
             open: Buffer::default(),
             full: VecDeque::new(),
             inline: InlineQueue::default(),
+            inline_window: 1,
             routes: RoutePolicy::default(),
             has_full_pipelines: false,
         }
@@ -145,6 +148,7 @@ impl Accumulator {
         now: Instant,
     ) -> Appended {
         let AppendRequest { client, inline: access, connection, pending_produces, .. } = request;
+        self.inline_window = self.inline_window.max(access.window);
         let reservation = request.reservation.map(Arc::new);
         let late = matches!(request.wait, ClientWait::Over).then_some(AppendError::NotStored);
         let mut appended = Appended::default();
@@ -225,6 +229,11 @@ impl Accumulator {
         }
     }
 
+    /// The cost of the batches that wait for an inline flush.
+    pub(crate) fn inline_cost(&self) -> usize {
+        self.inline.cost()
+    }
+
     /// Removes the batches of the next inline flush. `must_wait`: an undecided object has this key. Also returns whether
     /// others went into the open buffer.
     pub(crate) fn seal_inline(
@@ -237,7 +246,7 @@ impl Accumulator {
         (inline, has_buffered)
     }
 
-    /// Makes the batches of a declined flush the oldest buffer, and pauses the inline route.
+    /// Makes the batches of declined flushes the oldest buffer, and pauses the inline route.
     pub(crate) fn buffer_declined(&mut self, batches: Vec<QueuedBatch>, now: Instant) {
         let mut buffer = Buffer::default();
         for QueuedBatch { payload, pending, pending_produces, arrived, deadline, .. } in batches {

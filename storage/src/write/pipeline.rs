@@ -12,7 +12,7 @@ use super::accumulator::{SharedAccumulator, remove_not_admitted};
 use super::buffer::{Buffer, PendingBatch};
 use super::commit::{AbandonedObject, CommandId, Committer, ObjectCommand};
 use super::failed_producers::SharedFailedProducers;
-use super::inline::flush::{AfterReply, InlineCommitter};
+use super::inline::flush::InlineCommitter;
 use super::order::OrderKey;
 use super::progress::CommitProgress;
 use super::ticket::{AppendError, OutcomeSender};
@@ -65,14 +65,21 @@ impl CommitPipeline {
             || self.accumulator.lock().has_timed_out_batch(!self.inline.is_idle())
     }
 
-    /// The keys of the undecided inline flush.
+    /// The keys of the unfinished inline flushes.
     pub(crate) fn inline_keys(&self) -> impl Iterator<Item = OrderKey> {
         self.inline.batches().map(OrderKey::of)
     }
 
-    /// Seals the next inline flush, unless one is undecided. Returns whether batches went into the open buffer instead.
+    /// Whether batches wait for an inline flush, and the window has room for one.
+    fn may_seal_inline(&self) -> bool {
+        let accumulator = self.accumulator.lock();
+        let cost = accumulator.inline_cost();
+        cost > 0 && self.inline.has_room(accumulator.inline_window, cost)
+    }
+
+    /// Seals the next inline flush, if there is room for one. Returns whether batches went into the open buffer instead.
     pub(crate) fn seal_inline(&mut self) -> bool {
-        if !self.inline.is_idle() {
+        if !self.may_seal_inline() {
             return false;
         }
         let must_wait = |key| self.committer.has_key(key);
@@ -87,7 +94,7 @@ impl CommitPipeline {
         let expiry = self.accumulator.lock().expiry(now);
         self.committer.withdraw_expired(&expiry);
         let is_due = self.committer.would_commit_expired(&expiry)
-            || (self.inline.is_idle() && self.accumulator.lock().has_expired_inline(&expiry));
+            || (self.may_seal_inline() && self.accumulator.lock().has_expired_inline(&expiry));
         if !is_due {
             return progress;
         }
@@ -100,44 +107,34 @@ impl CommitPipeline {
         progress
     }
 
-    /// The inline flush to hand over, if one may be sent now.
+    /// The next inline flush to hand over, if one may be sent now.
     pub(crate) fn next_inline_command(&mut self, now: Instant) -> Option<CommitInline> {
-        let mut flush = self.inline.next_command()?;
-        let expiry = self.accumulator.lock().expiry(now);
-        if self.inline.batches().any(|batch| expiry.covers(batch)) {
-            // Only the state machine can decline: an earlier send of the flush may be stored.
-            flush.batches.clear();
-        }
-        Some(flush)
+        self.inline.next_command(|| self.accumulator.lock().expiry(now))
     }
 
     /// Applies the reply to an inline flush, and sends all outcomes that follow from it.
     pub(crate) fn apply_inline_reply(
         &mut self,
+        seq: ObjectSeq,
         reply: Result<ObjectOutcome, CallError>,
         now: Instant,
     ) -> CommitProgress {
         let mut progress = CommitProgress::default();
-        match (self.inline.apply_reply(reply, &mut progress), self.committer.end()) {
-            (AfterReply::Continue, _) => {}
-            (AfterReply::End(end), _) => self.committer.end_with(end, &mut progress),
-            (AfterReply::Declined(batches), None) => {
-                progress.is_declined = true;
-                self.accumulator.lock().buffer_declined(batches, now);
-            }
-            (AfterReply::Declined(batches), Some(end)) => {
-                for batch in batches {
-                    progress.dropped_bytes += batch.length();
-                    progress.lost.push((batch.pending, end.error()));
-                }
-            }
+        if let Some(end) = self.inline.apply_reply(seq, reply, &mut progress) {
+            self.committer.end_with(end, &mut progress);
+        }
+        if self.committer.end().is_none()
+            && let Some(batches) = self.inline.take_declined()
+        {
+            progress.is_declined = true;
+            self.accumulator.lock().buffer_declined(batches, now);
         }
         let progress = self.send_errors(progress, now);
         self.fail_abandoned(progress, now)
     }
 
     /// The oldest buffer becomes an object: its sequence, and the buffer with its payloads only. `None`:
-    /// there is none, or it has to wait for the inline flush.
+    /// there is none, or it has to wait for an inline flush.
     pub(crate) fn seal(&mut self) -> Option<(ObjectSeq, Buffer)> {
         let mut accumulator = self.accumulator.lock();
         // A successor can have arrived since the decision.
@@ -211,8 +208,8 @@ impl CommitPipeline {
     /// Sends the errors of lost batches. When the writer has ended, buffered batches are among
     /// them.
     fn send_errors(&mut self, mut progress: CommitProgress, now: Instant) -> CommitProgress {
-        if self.committer.end().is_some() {
-            self.inline.end(&mut progress);
+        if let Some(end) = self.committer.end() {
+            self.inline.end(end, &mut progress);
         }
         if let Some(end) = progress.end {
             for buffer in self.accumulator.lock().close(end) {

@@ -36,7 +36,7 @@ use crate::limits::{
 /// The reply to a call of either route.
 enum CommitReply {
     Objects(CommandId, Result<Vec<ObjectOutcome>, CallError>),
-    Inline(Result<ObjectOutcome, CallError>),
+    Inline(ObjectSeq, Result<ObjectOutcome, CallError>),
 }
 
 struct RunningUpload {
@@ -290,15 +290,16 @@ impl WriterLoop {
         }
     }
 
-    /// Hands over the inline flush, and commits and abandons in order.
+    /// Hands over inline flushes, and commits and abandons in order.
     fn hand_over_commands(&mut self, now: Instant) {
         if self.paused_until.is_some_and(|until| now < until) {
             return;
         }
         self.paused_until = None;
-        if let Some(flush) = self.pipeline.next_inline_command(now) {
+        while let Some(flush) = self.pipeline.next_inline_command(now) {
+            let seq = flush.seq;
             let call = self.control.commit_inline(flush);
-            self.calls.push(Box::pin(async move { CommitReply::Inline(in_time(call).await) }));
+            self.calls.push(Box::pin(async move { CommitReply::Inline(seq, in_time(call).await) }));
         }
         while let Some((id, command)) = self.pipeline.next_command(now) {
             // Handed over in this very call; the future is only the reply.
@@ -321,8 +322,8 @@ impl WriterLoop {
                 self.object_stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
                 progress
             }
-            CommitReply::Inline(reply) => {
-                let progress = self.pipeline.apply_inline_reply(reply, now);
+            CommitReply::Inline(seq, reply) => {
+                let progress = self.pipeline.apply_inline_reply(seq, reply, now);
                 let frontier = self.pipeline.inline_frontier();
                 self.inline_stall.note_reply(frontier, progress.call_failed, now);
                 progress

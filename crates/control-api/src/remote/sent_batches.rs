@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_format::command::CommitInline;
+use ottla_format::limits::COMMAND_WINDOW;
 use ottla_model::{BrokerAuthor, BrokerId, ObjectSeq};
 use parking_lot::Mutex;
 
@@ -38,7 +39,7 @@ impl SentBatches {
     pub fn add(&self, flush: &CommitInline) {
         let id = (flush.author, flush.seq);
         let mut sent = self.0.lock();
-        if sent.flushes.back().is_some_and(|last| last.id == id) {
+        if sent.flushes.iter().rev().take(COMMAND_WINDOW).any(|last| last.id == id) {
             return;
         }
         let batches = flush.batches.iter().map(|batch| Arc::clone(&batch.bytes)).collect();
@@ -121,7 +122,12 @@ mod tests {
             transaction: None,
             bytes: vec![seq; LENGTH].into(),
         };
-        CommitInline { author: WRITER, seq: ObjectSeq(seq.into()), batches: vec![batch] }
+        CommitInline {
+            author: WRITER,
+            seq: ObjectSeq(seq.into()),
+            follows: 0,
+            batches: vec![batch],
+        }
     }
 
     /// The change of flushes whose numbers are their offsets.

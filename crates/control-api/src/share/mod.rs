@@ -5,6 +5,7 @@ mod configs;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use ottla_format::command::{ChangeDeliveries, DeliveryCursor, Fenced, ShareResult};
 use ottla_format::state::DeliveryRange;
 use ottla_format::wire_value::wire_struct;
@@ -68,14 +69,15 @@ pub struct DueLetters {
 
 wire_struct!(DueLetters { group, source, topic, copies, ranges, planned });
 
+/// The log entry of a change of deliveries, and the results of its operations.
+pub type ChangedDeliveries = Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>>;
+
 /// See the module.
 #[async_trait]
 pub trait ShareControl: Send + Sync + 'static {
-    /// Applies operations once, however often the call is repeated. Returns the log entry, and their results.
-    async fn change_deliveries(
-        &self,
-        command: ChangeDeliveries,
-    ) -> Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>>;
+    /// Applies operations once, however often the call is repeated. The command is handed over before this returns.
+    fn change_deliveries(&self, command: ChangeDeliveries)
+    -> BoxFuture<'static, ChangedDeliveries>;
 
     /// The cursors of at most [`SHARE_PAGE`] partitions; `None` when no share group has the id.
     async fn share_cursors(
@@ -108,12 +110,15 @@ pub trait ShareControl: Send + Sync + 'static {
 
 #[async_trait]
 impl<C: ControlPlane> ShareControl for C {
-    async fn change_deliveries(
+    fn change_deliveries(
         &self,
         command: ChangeDeliveries,
-    ) -> Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>> {
-        let applied = self.apply(commands::change_deliveries(command)).await?;
-        Ok((applied.index, applied.reply.map_err(OpError::Refused)?))
+    ) -> BoxFuture<'static, ChangedDeliveries> {
+        let applied = self.apply(commands::change_deliveries(command));
+        Box::pin(async move {
+            let applied = applied.await?;
+            Ok((applied.index, applied.reply.map_err(OpError::Refused)?))
+        })
     }
 
     async fn share_cursors(

@@ -16,8 +16,11 @@ use crate::codec::{ByteReader, DecodeError, Result, put_varint};
 pub struct CommitInline {
     /// The writer.
     pub author: BrokerAuthor,
-    /// The number of the flush, apart from those of the writer's objects. The writer knows the outcomes of all lower ones.
+    /// The number of the flush, apart from those of the writer's objects.
     pub seq: ObjectSeq,
+    /// How many flushes right before it the writer has not finished. It knows the outcomes of all lower ones. With a value
+    /// above 0, the flush is not decided before its predecessor, and is declined if its predecessor was.
+    pub follows: u8,
     /// Those of one producer and partition are in send order. A flush without any is declined.
     pub batches: Vec<InlineBatch>,
 }
@@ -74,9 +77,15 @@ impl fmt::Debug for InlineBatch {
     }
 }
 
-/// `author · seq varint · list of (batch, as the first of an object at position 0 · its bytes)`
+/// The first version with [`CommitInline::follows`].
+const FOLLOWING_VERSION: u8 = 4;
+
+/// `author · seq varint · from version 4 on: follows u8 · list of (batch, as the first of an object at position 0 · its bytes)`
 impl CommandField for CommitInline {
     fn version(&self) -> u8 {
+        if self.follows > 0 {
+            return FOLLOWING_VERSION;
+        }
         self.batches
             .iter()
             .filter_map(|batch| Some(batch.transaction?.version()))
@@ -88,6 +97,9 @@ impl CommandField for CommitInline {
         out.reserve(self.record_bytes() + (self.batches.len() + 1) * SUMMARY_BYTES_USUAL);
         self.author.encode(out);
         self.seq.encode(out);
+        if self.follows > 0 {
+            out.push(self.follows);
+        }
         put_varint(out, self.batches.len() as u64);
         let mut previous = PreviousBatch::NONE;
         for batch in &self.batches {
@@ -101,6 +113,7 @@ impl CommandField for CommitInline {
 
     fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
         let (author, seq) = (BrokerAuthor::decode(r, version)?, ObjectSeq::decode(r, version)?);
+        let follows = if version >= FOLLOWING_VERSION { r.u8("unfinished flushes")? } else { 0 };
         let mut previous = PreviousBatch::NONE;
         let mut batches = Vec::new();
         for _ in 0..r.count(BATCH_BYTES_MIN, "batch count")? {
@@ -129,6 +142,6 @@ impl CommandField for CommitInline {
                 bytes,
             });
         }
-        Ok(Self { author, seq, batches })
+        Ok(Self { author, seq, follows, batches })
     }
 }

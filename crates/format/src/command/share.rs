@@ -16,8 +16,11 @@ use crate::wire_value::{WireValue, wire_enum, wire_struct};
 pub struct ChangeDeliveries {
     /// The broker.
     pub author: BrokerAuthor,
-    /// The number of the command. The broker waits for no lower one.
+    /// The number of the command.
     pub sequence: u64,
+    /// How many commands right before it the broker still waits for. It waits for no lower one. With a value above 0, the
+    /// command is not applied before its predecessor.
+    pub follows: u8,
     /// The operations, each with its group.
     pub operations: Vec<(GroupId, ShareOperation)>,
 }
@@ -209,7 +212,7 @@ pub struct ExpiredLocks {
     pub until: TimestampMs,
 }
 
-wire_struct!(ChangeDeliveries { author, sequence, operations });
+wire_struct!(ChangeDeliveries { author, sequence, operations; follows: 0 });
 wire_enum!(ShareOperation, "share operation", {
     1 Exchange(exchange),
     2 Close { member, connection },
@@ -259,13 +262,23 @@ impl WireValue for Range<Offset> {
     }
 }
 
+/// `author · sequence · operations · in version 2: follows u8`
 impl CommandField for ChangeDeliveries {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.put(out);
+    fn version(&self) -> u8 {
+        1 + u8::from(self.follows > 0)
     }
 
-    fn decode(r: &mut ByteReader<'_>, _: u8) -> Result<Self> {
-        Self::read(r, "deliveries")
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.put(out);
+        if self.follows > 0 {
+            out.push(self.follows);
+        }
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let change = Self::read(r, "deliveries")?;
+        let follows = if version >= 2 { r.u8("unfinished commands")? } else { 0 };
+        Ok(Self { follows, ..change })
     }
 
     fn check_texts(&self) -> TextCheck {

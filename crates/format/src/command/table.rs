@@ -209,7 +209,7 @@ commands! {
     39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10, 15, 16];
 
     /// Adds batches to their partitions, each as an inline extent, or declines all of them.
-    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12, 15];
+    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12, 15, 16];
 
     /// Replaces inline extents by those of an object, which hold the same records. The lease is that of the move, and
     /// the inputs are ignored.
@@ -260,7 +260,7 @@ commands! {
     }) as finish_merge -> MergeFinished, levels [13];
 
     /// Acquires, acknowledges and releases records of share groups. A repetition gets the first reply.
-    50 ChangeDeliveries(change: ChangeDeliveries) as change_deliveries -> DeliveriesChanged, levels [14];
+    50 ChangeDeliveries(change: ChangeDeliveries) as change_deliveries -> DeliveriesChanged, levels [14, 16];
 
     /// Releases records whose locks have ended, and finishes those whose dead letters are stored.
     51 ExpireLocks(expired: Vec<ExpiredLocks>) as expire_locks -> Done, levels [14];
@@ -369,7 +369,8 @@ wire_replies! {
     23 PendingOffsetsStored(partitions: Result<Vec<PartitionId>, TransactionRefusal>);
     /// The outputs are decided.
     24 MergeFinished(finished: Result<(), Fenced>);
-    /// One result per operation. A command that its successor has overtaken counts as fenced.
+    /// One result per operation. A command that has overtaken its predecessor, or whose reply is forgotten, counts as
+    /// fenced.
     25 DeliveriesChanged(results: Result<Vec<ShareResult>, Fenced>);
     /// To a command in the envelope of a fenced broker. Nothing was changed.
     26 AuthorFenced;

@@ -243,30 +243,40 @@ impl StoredValue for ObjectOutcome {
     }
 }
 
-/// The last inline flush of a broker epoch. Its writer sends the next one only when it knows this outcome.
+/// The last inline flush of a broker epoch, with the outcomes that its writer may still ask for.
 ///
-/// `seq varint · outcome`: in version 1 an outcome of version 2, and in version 2 one of version 3
+/// `seq varint · outcome · in version 3: list of earlier outcomes`. Version 1 has an outcome of version 2, and the later
+/// ones have outcomes of version 3.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InlineFlushEntry {
     /// The number of the flush.
     pub seq: ObjectSeq,
     /// Committed, or abandoned: declined.
     pub outcome: ObjectOutcome,
+    /// The outcomes of the flushes right before it, the oldest first.
+    pub earlier: Vec<ObjectOutcome>,
 }
 
 impl StoredValue for InlineFlushEntry {
     fn version(&self) -> u8 {
-        self.outcome.version().max(2) - 1
+        if self.earlier.is_empty() { self.outcome.version().max(2) - 1 } else { 3 }
     }
 
-    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+    fn put_body(&self, version: u8, out: &mut Vec<u8>) {
         put_varint(out, self.seq.0);
         self.outcome.put_body(2, out);
+        if version >= 3 {
+            put_varint(out, self.earlier.len() as u64);
+            self.earlier.iter().for_each(|outcome| outcome.put_body(2, out));
+        }
     }
 
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+    fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
         let seq = ObjectSeq(r.varint("inline flush sequence")?);
-        Ok(Self { seq, outcome: ObjectOutcome::read_body(2, r)? })
+        let outcome = ObjectOutcome::read_body(2, r)?;
+        let count = if version >= 3 { r.count(1, "earlier outcome count")? } else { 0 };
+        let earlier = (0..count).map(|_| ObjectOutcome::read_body(2, r)).collect::<Result<_>>()?;
+        Ok(Self { seq, outcome, earlier })
     }
 }
 

@@ -8,7 +8,6 @@ use ottla_model::{
 };
 
 use super::StoredValue;
-use super::transaction::stored_structs;
 use crate::codec::{ByteReader, Result};
 use crate::command::ShareResult;
 use crate::wire_value::{WireValue, wire_enum, wire_struct};
@@ -101,6 +100,8 @@ pub struct ShareReplyEntry {
     pub sequence: u64,
     /// One per operation.
     pub results: Vec<ShareResult>,
+    /// The results of the commands right before it that the broker may still repeat, the oldest first.
+    pub earlier: Vec<Vec<ShareResult>>,
 }
 
 wire_struct!(DeliveryRange { offsets, count, state });
@@ -145,6 +146,26 @@ impl StoredValue for DeliveryEntry {
     }
 }
 
-stored_structs! {
-    ShareReplyEntry { epoch, sequence, results }
+wire_struct!(ShareReplyEntry { epoch, sequence, results; earlier: Vec::new() });
+
+/// Version 2 ends with the earlier results.
+impl StoredValue for ShareReplyEntry {
+    fn version(&self) -> u8 {
+        1 + u8::from(!self.earlier.is_empty())
+    }
+
+    fn put_body(&self, version: u8, out: &mut Vec<u8>) {
+        self.put(out);
+        if version >= 2 {
+            self.earlier.put(out);
+        }
+    }
+
+    fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        let mut entry = Self::read(r, "ShareReplyEntry")?;
+        if version >= 2 {
+            entry.earlier = WireValue::read(r, "earlier results")?;
+        }
+        Ok(entry)
+    }
 }

@@ -182,7 +182,7 @@ records! {
     26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10, 15, 16];
 
     /// The last inline flush of a broker id's newest epoch, unless that is fenced.
-    27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11, 12];
+    27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11, 12, 16];
 
     /// A transactional id, by its producer id.
     28 Transaction(producer: ProducerId) => TransactionEntry, "the value of a transactional id", levels [12];
@@ -207,7 +207,7 @@ records! {
     /// The deliveries of a share group in a partition.
     34 Delivery(group: GroupNumber, partition: PartitionId) => DeliveryEntry, "the state of deliveries", levels [14, 15];
     /// The reply to a broker's last change of deliveries.
-    35 ShareReply(broker: BrokerId) => ShareReplyEntry, "the last change of deliveries", levels [14];
+    35 ShareReply(broker: BrokerId) => ShareReplyEntry, "the last change of deliveries", levels [14, 16];
     /// A stored job.
     36 Job(job: JobId) => JobEntry, "a stored job", levels [15];
     /// A document, by the index of the command that created it and its position among that command's writes.

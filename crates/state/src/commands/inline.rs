@@ -1,8 +1,9 @@
 //! Inline flushes: batches whose bytes stay in the state until a move puts them into an object.
 //!
-//! A broker has one flush in flight, so the state keeps one outcome of it. A repeated flush gets that outcome, whatever
-//! its batches; an earlier one changes nothing. A flush is stored or *declined* as a whole. Either is final, so the
-//! broker may write the batches of a declined one into an object.
+//! A broker's flushes are decided [in order](super::window). A repeated flush gets its first outcome, whatever its
+//! batches. A flush is stored or *declined* as a whole. Either is final, so the broker may write the batches of a declined
+//! one into an object. The flushes that were in flight behind a declined one are declined too, because their batches
+//! would otherwise pass that object (I-ORDER).
 //!
 //! Copies of the state, replies and watchers share the bytes. The log, snapshots and the digest include them.
 
@@ -11,7 +12,9 @@ use std::sync::Arc;
 use ottla_control_api::view::FlushPlace;
 use ottla_format::command::{BatchOutcome, BatchRefusal, CommitInline, InlineBatch, ObjectOutcome};
 use ottla_format::state::InlineFlushEntry;
+use ottla_model::ObjectSeq;
 
+use super::window::{KeptReplies, Turn, turn_of};
 use crate::State;
 use crate::semantics::{
     EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX, inline_bytes_added, inline_length_max,
@@ -25,16 +28,23 @@ impl State {
         commit: &CommitInline,
         changes: &mut ViewChanges,
     ) -> Vec<ObjectOutcome> {
-        let CommitInline { author, seq, ref batches } = *commit;
+        let CommitInline { author, seq, follows, ref batches } = *commit;
         let Some(broker) = self.brokers.unfenced(author) else {
             return vec![ObjectOutcome::Fenced];
         };
-        match &broker.inline_flush {
-            Some(last) if seq == last.seq => return vec![last.outcome.clone()],
-            Some(last) if seq < last.seq => return vec![ObjectOutcome::BelowFrontier],
-            _ => {}
-        }
-        let outcome = if self.accepts_inline(batches) {
+        let kept = broker.inline_flush.as_ref().map(|last| KeptReplies {
+            sequence: last.seq.0,
+            last: &last.outcome,
+            earlier: &last.earlier,
+        });
+        let earlier = match turn_of(kept, seq.0, follows) {
+            Turn::Next { earlier } => earlier,
+            Turn::Repeated(outcome) => return vec![outcome],
+            Turn::Forgotten => return vec![ObjectOutcome::BelowFrontier],
+            Turn::Early { next } => return vec![ObjectOutcome::NotYet { next: ObjectSeq(next) }],
+        };
+        let follows_declined = earlier.last() == Some(&ObjectOutcome::Abandoned);
+        let outcome = if !follows_declined && self.accepts_inline(batches) {
             let stamps = self.entity_configs.has_log_append_time();
             let outcomes = batches.iter().zip(0..).map(|(batch, index)| {
                 self.append_inline((batch, FlushPlace { author, seq, index }), stamps, changes)
@@ -43,7 +53,7 @@ impl State {
         } else {
             ObjectOutcome::Abandoned
         };
-        let flush = InlineFlushEntry { seq, outcome: outcome.clone() };
+        let flush = InlineFlushEntry { seq, outcome: outcome.clone(), earlier };
         self.brokers.keep_inline_flush(author.broker, flush, &mut self.tracker);
         self.expire_tokens(changes);
         vec![outcome]

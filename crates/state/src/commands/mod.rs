@@ -42,6 +42,7 @@ mod share;
 mod stray_names;
 mod topics;
 mod transactions;
+mod window;
 
 use ottla_control_api::view::Change;
 use ottla_format::apply_command;

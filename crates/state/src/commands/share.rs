@@ -1,6 +1,6 @@
 //! The commands of share groups. `crate::share` has the rules within a partition.
 //!
-//! A broker has one command in flight, so the state keeps one reply for it. Without that reply, a repetition would
+//! The state keeps the [replies](super::window) to a broker's commands in flight. Without its reply, a repetition would
 //! acquire records that nobody receives, or release those of a later delivery.
 
 use std::ops::Range;
@@ -17,6 +17,7 @@ use ottla_model::{
     ProducerIdAndEpoch,
 };
 
+use super::window::{KeptReplies, Turn, turn_of};
 use crate::State;
 use crate::semantics::SHARE_PARTITIONS_MAX;
 use crate::share::{RecordDemand, SharePartition};
@@ -29,20 +30,29 @@ impl State {
         change: &ChangeDeliveries,
         changes: &mut ViewChanges,
     ) -> Result<Vec<ShareResult>, Fenced> {
-        let ChangeDeliveries { author, sequence, ref operations } = *change;
+        let ChangeDeliveries { author, sequence, follows, ref operations } = *change;
         self.check_not_fenced(author)?;
-        match self.deliveries.replies.get(&author.broker).filter(|last| last.epoch == author.epoch)
-        {
-            Some(last) if sequence == last.sequence => return Ok(last.results.clone()),
-            Some(last) if sequence < last.sequence => return Err(Fenced),
-            Some(_) => {}
-            None => self.forget_fenced_replies(),
+        let last = self.deliveries.replies.get(&author.broker);
+        let kept = last.filter(|last| last.epoch == author.epoch).map(|last| KeptReplies {
+            sequence: last.sequence,
+            last: &last.results,
+            earlier: &last.earlier,
+        });
+        let is_first = kept.is_none();
+        let earlier = match turn_of(kept, sequence, follows) {
+            Turn::Next { earlier } => earlier,
+            Turn::Repeated(results) => return Ok(results),
+            Turn::Forgotten | Turn::Early { .. } => return Err(Fenced),
+        };
+        if is_first {
+            self.forget_fenced_replies();
         }
         let results: Vec<_> = operations
             .iter()
             .map(|(group, operation)| self.operate(author, group, operation, changes))
             .collect();
-        let reply = ShareReplyEntry { epoch: author.epoch, sequence, results: results.clone() };
+        let reply =
+            ShareReplyEntry { epoch: author.epoch, sequence, results: results.clone(), earlier };
         self.deliveries.keep_reply(author.broker, Some(reply), &mut self.tracker);
         Ok(results)
     }

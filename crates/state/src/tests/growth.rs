@@ -128,7 +128,7 @@ fn a_share_group_starts_at_zero() {
         (group.into(), ShareOperation::Reset(vec![(partition(topic, 1), Some(Offset::ZERO))]))
     };
     let operations = vec![start("other", 1), start("queue", 5)];
-    let change = ChangeDeliveries { author: fixture.author, sequence: 1, operations };
+    let change = ChangeDeliveries { author: fixture.author, sequence: 1, follows: 0, operations };
     fixture.apply(CommandBody::ChangeDeliveries(change));
     grow(&mut fixture);
     let started = fixture.state.deliveries.iter().map(|((_, id), entry)| (id, entry.start()));

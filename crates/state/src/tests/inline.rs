@@ -329,3 +329,28 @@ fn records_hold_bytes_by_value_and_the_digest_covers_each() {
         changed.bytes.iter().enumerate().map(|(at, b)| b ^ u8::from(at == 60)).collect();
     assert_ne!(digest_with(batches(3, 61, 9)), digest_with(changed));
 }
+
+#[test]
+fn flushes_in_flight_are_decided_in_order_and_keep_their_outcomes() {
+    let mut fixture = enabled();
+    let first = fixture.flush(vec![batches(1, 61, 0)]);
+    let behind = |follows: u8| CommitInline {
+        seq: ottla_model::ObjectSeq(first.seq.0 + u64::from(follows)),
+        follows,
+        ..first.clone()
+    };
+    assert_eq!(decide(&mut fixture, behind(1)), ObjectOutcome::NotYet { next: first.seq });
+    assert_eq!(decide(&mut fixture, behind(0)), committed(appended(0)));
+    assert_eq!(decide(&mut fixture, behind(2)), ObjectOutcome::NotYet { next: first.seq.next() });
+    assert_eq!(decide(&mut fixture, behind(1)), committed(appended(1)));
+    let emptied = CommitInline { batches: Vec::new(), ..behind(2) };
+    assert_eq!(decide(&mut fixture, emptied), ObjectOutcome::Abandoned);
+    assert_eq!(decide(&mut fixture, behind(3)), ObjectOutcome::Abandoned, "as its predecessor");
+    fixture.reload();
+    let repeated = [0, 1, 2, 3].map(|follows| decide(&mut fixture, behind(follows)));
+    let declined = ObjectOutcome::Abandoned;
+    let stored = [0, 1].map(|offset| committed(appended(offset)));
+    assert_eq!(repeated[..], [stored, [declined.clone(), declined]].concat());
+    assert_eq!(append(&mut fixture, batches(1, 61, 0)), committed(appended(2)));
+    assert_eq!(decide(&mut fixture, behind(3)), ObjectOutcome::BelowFrontier);
+}

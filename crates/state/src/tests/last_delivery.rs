@@ -42,6 +42,7 @@ impl JobQueue {
         let reply = self.fixture.apply(CommandBody::ChangeDeliveries(ChangeDeliveries {
             author: self.fixture.author,
             sequence: self.sequence,
+            follows: 0,
             operations: vec![("g".into(), operation)],
         }));
         let CommandReply::DeliveriesChanged(Ok(mut results)) = reply else { panic!("{reply:?}") };

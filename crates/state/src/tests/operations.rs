@@ -163,6 +163,7 @@ pub(super) enum Operation {
         broker: i32,
         stale: bool,
         skew: i64,
+        follows: u8,
         batches: Vec<Batch>,
     },
     SwitchInline(bool),
@@ -341,8 +342,8 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
             .prop_map(|trims| Operation::Trim { trims }),
         6 => a_merge().prop_map(Operation::Merge),
         5 => a_merge().prop_map(Operation::Move),
-        10 => (broker(), stale(), skew(), an_object())
-            .prop_map(|(broker, stale, skew, batches)| Operation::Inline { broker, stale, skew, batches }),
+        10 => (broker(), stale(), skew(), prop_oneof![Just(0), 1u8..4], an_object())
+            .prop_map(|(broker, stale, skew, follows, batches)| Operation::Inline { broker, stale, skew, follows, batches }),
         3 => proptest::bool::weighted(0.9).prop_map(Operation::SwitchInline),
         1 => (0usize..3, 0usize..3, proptest::option::of(0usize..5_000))
             .prop_map(|(user, name, value)| Operation::Quota { user, name, value }),

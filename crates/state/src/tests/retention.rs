@@ -264,6 +264,7 @@ fn a_share_group_holds_records_from_its_first_unfinished_one() {
         fixture.apply(CommandBody::ChangeDeliveries(ChangeDeliveries {
             author,
             sequence,
+            follows: 0,
             operations,
         }));
         assert_eq!(expired(&fixture), log_start, "step {sequence}");

@@ -56,6 +56,7 @@ impl QueueFixture {
             self.fixture.apply(CommandBody::ChangeDeliveries(ChangeDeliveries {
                 author,
                 sequence,
+                follows: 0,
                 operations,
             }))
         });
@@ -150,6 +151,7 @@ pub(super) fn mixed_log() -> Vec<Command> {
                 queue.fixture.apply(CommandBody::ChangeDeliveries(ChangeDeliveries {
                     author,
                     sequence: 1,
+                    follows: 0,
                     operations: vec![("g".into(), arrival)],
                 }));
             }
@@ -307,4 +309,26 @@ proptest! {
             prop_assert_eq!((queue.progress().lag, queue.progress().acquired), (model.len() as u64, held as u64));
         }
     }
+}
+
+#[test]
+fn changes_in_flight_are_applied_in_order_and_keep_their_replies() {
+    let mut fixture = Fixture::new();
+    let author = fixture.author;
+    // The number of results tells the replies apart.
+    let mut results_of = |sequence: u64, follows: u8, operations: usize| {
+        let close = ShareOperation::Close { member: "m".into(), connection: None };
+        let operations = vec![("g".into(), close); operations];
+        let change = ChangeDeliveries { author, sequence, follows, operations };
+        match fixture.apply(CommandBody::ChangeDeliveries(change)) {
+            CommandReply::DeliveriesChanged(results) => results.map(|results| results.len()),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(results_of(2, 1, 2), Err(Fenced));
+    assert_eq!([1, 2, 3].map(|n| results_of(n, n as u8 - 1, n as usize)), [Ok(1), Ok(2), Ok(3)]);
+    assert_eq!([1, 2, 3].map(|n| results_of(n, 0, 9)), [Ok(1), Ok(2), Ok(3)]);
+    assert_eq!(results_of(5, 1, 5), Err(Fenced));
+    assert_eq!(results_of(4, 1, 4), Ok(4));
+    assert_eq!([2, 3].map(|n| results_of(n, 0, 9)), [Err(Fenced), Ok(3)]);
 }

@@ -1,131 +1,221 @@
-//! An inline flush from its seal to the outcomes of its batches, as plain steps.
+//! The inline flushes from their seals to the outcomes of their batches, as plain steps.
 //!
-//! One flush is undecided at a time, and batches that arrive meanwhile form the next one. A broker therefore adds at
-//! most one entry to the Raft log per round trip. The command is repeated, unchanged, until its outcome is known. After
-//! the end of the writer only a call in flight can still decide it, as with objects.
+//! Several flushes are in flight, so that a producer does not wait for the round trip of another. The state machine
+//! decides them in order.
+//!
+//! # Rules
+//!
+//! 1. **Window.** A further flush is sealed only while all unfinished ones are in their first call. Together they have no
+//!    more bytes than the queue holds. Batches that arrive otherwise form the next flush.
+//! 2. **Repeat until known.** A flush without a reply is sent again. One that was answered "not yet" waits until its
+//!    predecessor is sent again, or decided. After the end of the writer only a call in flight can still decide a flush.
+//! 3. **Decline together.** The state machine declines the successors of a declined flush, as long as they say that they
+//!    follow an unfinished one. So a declined flush stays unfinished until all behind it are decided. Their batches then go
+//!    into an object together.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ottla_control_api::{CallError, CallErrorKind};
 use ottla_format::command::{BatchOutcome, CommitInline, InlineBatch, ObjectOutcome};
+use ottla_format::limits::COMMAND_WINDOW;
 use ottla_model::{BrokerAuthor, ObjectSeq};
 
 use super::queue::QueuedBatch;
+use crate::limits::INLINE_QUEUE_BYTES_MAX;
 use crate::write::buffer::PendingBatch;
+use crate::write::expiry::Expiry;
 use crate::write::progress::{CommitProgress, WriterEnd};
+use crate::write::seal::route::inline_cost;
 use crate::write::ticket::AppendError;
 
-/// What the pipeline does after a reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FlushStage {
+    /// It is to be handed over.
+    Ready,
+    InFlight,
+    /// It has overtaken its predecessor.
+    Deferred,
+    Declined,
+    /// Its batches have their outcomes or errors.
+    Decided,
+}
+
 #[derive(Debug)]
-pub(crate) enum AfterReply {
-    Continue,
-    /// These batches are not stored, and go into an object.
-    Declined(Vec<QueuedBatch>),
-    End(WriterEnd),
+struct Flush {
+    batches: Vec<QueuedBatch>,
+    stage: FlushStage,
+    /// A call has ended without a decision.
+    is_repeated: bool,
 }
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct InlineCommitter {
     author: BrokerAuthor,
-    /// Of the undecided flush, or else of the next one.
-    seq: ObjectSeq,
-    /// The undecided flush; empty without one.
-    batches: Vec<QueuedBatch>,
-    is_in_flight: bool,
+    /// The number of the first unfinished flush, or else of the next one.
+    frontier: ObjectSeq,
+    /// The unfinished flushes, in order. The first one is never decided.
+    flushes: VecDeque<Flush>,
 }
 
 impl InlineCommitter {
     pub(crate) fn new(author: BrokerAuthor) -> Self {
-        Self { author, seq: ObjectSeq(0), batches: Vec::new(), is_in_flight: false }
+        Self { author, frontier: ObjectSeq(0), flushes: VecDeque::new() }
     }
 
-    /// The number below which every outcome is known.
+    /// The number below which every flush is finished.
     pub(crate) fn frontier(&self) -> ObjectSeq {
-        self.seq
+        self.frontier
     }
 
-    /// Whether no flush is undecided.
+    /// Whether every flush is finished.
     pub(crate) fn is_idle(&self) -> bool {
-        self.batches.is_empty()
+        self.flushes.is_empty()
     }
 
-    /// The batches of the undecided flush.
+    /// Whether a flush with batches of this [cost](inline_cost) may be sealed (rule 1).
+    pub(crate) fn has_room(&self, window: usize, cost: usize) -> bool {
+        let is_smooth = |flush: &Flush| {
+            !flush.is_repeated && matches!(flush.stage, FlushStage::InFlight | FlushStage::Decided)
+        };
+        let held = || self.queued().map(|batch| inline_cost(batch.length())).sum::<usize>();
+        self.is_idle()
+            || (self.flushes.len() < window
+                && self.flushes.iter().all(is_smooth)
+                && held() + cost <= INLINE_QUEUE_BYTES_MAX)
+    }
+
+    /// The batches of the unfinished flushes that have no outcome.
     pub(crate) fn batches(&self) -> impl Iterator<Item = &PendingBatch> {
-        self.batches.iter().map(|batch| &batch.pending)
+        self.queued().map(|batch| &batch.pending)
     }
 
+    fn queued(&self) -> impl Iterator<Item = &QueuedBatch> {
+        self.flushes.iter().flat_map(|flush| &flush.batches)
+    }
+
+    /// Makes these batches the next flush, unless there are none.
     pub(crate) fn seal(&mut self, batches: Vec<QueuedBatch>) {
-        assert!(self.is_idle(), "I-ORDER: inline flush {} is undecided", self.seq);
-        self.batches = batches;
-    }
-
-    /// The command to hand over, unless it is in flight or there is none.
-    pub(crate) fn next_command(&mut self) -> Option<CommitInline> {
-        if self.is_in_flight || self.is_idle() {
-            return None;
+        if batches.is_empty() {
+            return;
         }
-        self.is_in_flight = true;
-        let batches = self.batches.iter().map(|QueuedBatch { payload, pending, .. }| InlineBatch {
-            partition: pending.partition,
-            last_offset_delta: pending.last_offset_delta,
-            max_timestamp: pending.max_timestamp,
-            producer: pending.producer,
-            transaction: pending.transaction,
-            // A copy: a slice would keep the whole request in a controller of this process.
-            bytes: Arc::from(&payload.bytes[..]),
-        });
-        Some(CommitInline { author: self.author, seq: self.seq, batches: batches.collect() })
+        let unfinished = self.flushes.len();
+        assert!(unfinished < COMMAND_WINDOW, "I-BOUND: {unfinished} inline flushes are unfinished");
+        self.flushes.push_back(Flush { batches, stage: FlushStage::Ready, is_repeated: false });
     }
 
-    /// Applies the reply to the command. The outcomes of committed batches are sent here.
+    /// The next command to hand over. A flush with an expired batch is sent without its batches: only the state machine can
+    /// decline it, because an earlier send may be stored.
+    pub(crate) fn next_command(&mut self, expiry: impl FnOnce() -> Expiry) -> Option<CommitInline> {
+        let place = self.flushes.iter().position(|flush| flush.stage == FlushStage::Ready)?;
+        self.resume_successor(place);
+        let flush = &mut self.flushes[place];
+        flush.stage = FlushStage::InFlight;
+        let expiry = expiry();
+        let has_expired = flush.batches.iter().any(|batch| expiry.covers(&batch.pending));
+        let batches = match has_expired {
+            true => Vec::new(),
+            false => flush.batches.iter().map(inline_batch).collect(),
+        };
+        let seq = ObjectSeq(self.frontier.0 + place as u64);
+        Some(CommitInline { author: self.author, seq, follows: place as u8, batches })
+    }
+
+    /// Applies the reply to a flush. The outcomes of committed batches are sent here. Returns the reason if the reply ends
+    /// the writer.
     pub(crate) fn apply_reply(
         &mut self,
+        seq: ObjectSeq,
         reply: Result<ObjectOutcome, CallError>,
         progress: &mut CommitProgress,
-    ) -> AfterReply {
-        self.is_in_flight = false;
-        if self.is_idle() {
-            return AfterReply::Continue;
-        }
+    ) -> Option<WriterEnd> {
+        let place = usize::try_from(seq.0.checked_sub(self.frontier.0)?).ok()?;
+        let is_awaiting = |flush: &Flush| !flush.is_known();
+        let has_open_predecessor = self.flushes.iter().take(place).any(is_awaiting);
+        let flush = self.flushes.get_mut(place).filter(|one| one.stage == FlushStage::InFlight)?;
+        let mut end = None;
+        flush.stage = FlushStage::Ready;
         match reply {
-            Ok(ObjectOutcome::Committed(outcomes)) if outcomes.len() == self.batches.len() => {
-                self.send_outcomes(&outcomes, progress);
+            Ok(ObjectOutcome::Committed(outcomes)) if outcomes.len() == flush.batches.len() => {
+                flush.send_outcomes(&outcomes, progress);
             }
-            Ok(ObjectOutcome::Abandoned) => return AfterReply::Declined(self.decide()),
-            Ok(ObjectOutcome::Fenced) => return AfterReply::End(WriterEnd::Fenced),
+            Ok(ObjectOutcome::Abandoned) => flush.stage = FlushStage::Declined,
+            Ok(ObjectOutcome::NotYet { .. }) if has_open_predecessor => {
+                flush.stage = FlushStage::Deferred;
+            }
+            // The reply was under way while the predecessor was decided.
+            Ok(ObjectOutcome::NotYet { .. }) => progress.call_failed = true,
+            Ok(ObjectOutcome::Fenced) => end = Some(WriterEnd::Fenced),
             Ok(outcome) => {
-                tracing::error!(seq = %self.seq, ?outcome, "the reply does not fit an inline flush");
-                self.lose(progress);
+                tracing::error!(%seq, ?outcome, "the reply does not fit an inline flush");
+                flush.lose(progress);
             }
             Err(error) => {
                 tracing::warn!(%error, "no reply to an inline flush; retrying");
                 progress.call_failed = true;
-                if error.kind() == CallErrorKind::ShuttingDown {
-                    return AfterReply::End(WriterEnd::Stopped);
-                }
+                end = (error.kind() == CallErrorKind::ShuttingDown).then_some(WriterEnd::Stopped);
             }
         }
-        AfterReply::Continue
-    }
-
-    /// Decides the flush without an outcome because the writer has ended, unless a reply can still do it.
-    pub(crate) fn end(&mut self, progress: &mut CommitProgress) {
-        if !self.is_in_flight {
-            self.lose(progress);
+        if flush.is_known() {
+            self.resume_successor(place);
+        } else {
+            flush.is_repeated = true;
         }
+        self.finish_decided();
+        end
     }
 
-    /// Decides the flush without an outcome.
+    /// Finishes the declined flushes once no other is open, and returns their batches in order (rule 3).
+    pub(crate) fn take_declined(&mut self) -> Option<Vec<QueuedBatch>> {
+        if self.is_idle() || !self.flushes.iter().all(Flush::is_known) {
+            return None;
+        }
+        self.frontier = ObjectSeq(self.frontier.0 + self.flushes.len() as u64);
+        Some(self.flushes.drain(..).flat_map(|flush| flush.batches).collect())
+    }
+
+    /// Decides the flushes without an outcome because the writer has ended, except those that a reply can still decide.
+    pub(crate) fn end(&mut self, end: WriterEnd, progress: &mut CommitProgress) {
+        for flush in &mut self.flushes {
+            match flush.stage {
+                FlushStage::InFlight | FlushStage::Decided => {}
+                FlushStage::Ready | FlushStage::Deferred => flush.lose(progress),
+                FlushStage::Declined => flush.fail(end.error(), progress),
+            }
+        }
+        self.finish_decided();
+    }
+
+    /// Decides all flushes without an outcome.
     pub(crate) fn lose(&mut self, progress: &mut CommitProgress) {
-        for batch in self.decide() {
-            progress.dropped_bytes += batch.length();
-            progress.lost.push((batch.pending, AppendError::OutcomeUnknown));
+        self.flushes.iter_mut().for_each(|flush| flush.lose(progress));
+        self.finish_decided();
+    }
+
+    fn resume_successor(&mut self, place: usize) {
+        let successor = self.flushes.get_mut(place + 1);
+        if let Some(flush) = successor.filter(|flush| flush.stage == FlushStage::Deferred) {
+            flush.stage = FlushStage::Ready;
         }
+    }
+
+    fn finish_decided(&mut self) {
+        while self.flushes.pop_front_if(|flush| flush.stage == FlushStage::Decided).is_some() {
+            self.frontier = self.frontier.next();
+        }
+    }
+}
+
+impl Flush {
+    /// Whether no further reply is needed.
+    fn is_known(&self) -> bool {
+        matches!(self.stage, FlushStage::Declined | FlushStage::Decided)
     }
 
     fn send_outcomes(&mut self, outcomes: &[BatchOutcome], progress: &mut CommitProgress) {
-        for (batch, outcome) in self.decide().into_iter().zip(outcomes) {
+        self.stage = FlushStage::Decided;
+        for (batch, outcome) in self.batches.drain(..).zip(outcomes) {
             let length = batch.length();
             progress.inline_bytes += length;
             if let Some(sender) = batch.pending.sender {
@@ -135,10 +225,27 @@ impl InlineCommitter {
         }
     }
 
-    fn decide(&mut self) -> Vec<QueuedBatch> {
-        if !self.is_idle() {
-            self.seq = self.seq.next();
+    fn lose(&mut self, progress: &mut CommitProgress) {
+        self.fail(AppendError::OutcomeUnknown, progress);
+    }
+
+    fn fail(&mut self, error: AppendError, progress: &mut CommitProgress) {
+        self.stage = FlushStage::Decided;
+        for batch in self.batches.drain(..) {
+            progress.dropped_bytes += batch.length();
+            progress.lost.push((batch.pending, error));
         }
-        std::mem::take(&mut self.batches)
+    }
+}
+
+fn inline_batch(QueuedBatch { payload, pending, .. }: &QueuedBatch) -> InlineBatch {
+    InlineBatch {
+        partition: pending.partition,
+        last_offset_delta: pending.last_offset_delta,
+        max_timestamp: pending.max_timestamp,
+        producer: pending.producer,
+        transaction: pending.transaction,
+        // A copy: a slice would keep the whole request in a controller of this process.
+        bytes: Arc::from(&payload.bytes[..]),
     }
 }

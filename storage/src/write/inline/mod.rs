@@ -1,4 +1,4 @@
-//! The inline route: batches wait in a [`queue`], and are committed with their bytes, one [`flush`] at a time.
+//! The inline route: batches wait in a [`queue`], and are committed with their bytes in a [`flush`].
 //!
 //! # Order
 //!
@@ -8,7 +8,7 @@
 //! 1. Its waiting batches are in the queue or in buffers, never in both. Before one enters a buffer, those in the queue
 //!    move there.
 //! 2. They stay in the queue while an undecided object has that key.
-//! 3. A buffer is not sealed while the undecided flush has one of its keys. So the batches of a declined flush can still
+//! 3. A buffer is not sealed while an unfinished flush has one of its keys. So the batches of a declined flush can still
 //!    go in front of their successors.
 
 pub(super) mod flush;

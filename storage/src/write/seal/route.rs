@@ -40,6 +40,8 @@ pub struct InlineAccess {
     pub rate: u64,
     /// The longest inline batch at the cluster's feature level.
     pub length_max: usize,
+    /// The flushes in flight at that level. One is always permitted.
+    pub window: usize,
     /// The need of its producer.
     pub need: RouteNeed,
 }

@@ -8,6 +8,7 @@ use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::WriteClass;
 use ottla_env::{Random, delay};
 use ottla_format::command::{ChangeEntityConfigs, CommandBody, EntityKind};
+use ottla_format::limits::COMMAND_WINDOW;
 use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, LONG_INLINE_BYTES_MAX};
 use ottla_object_io::faults::{FaultRates, Latency};
 use ottla_test_kit::CallFaults;
@@ -28,6 +29,7 @@ fn world() -> World {
     world.store.set_rates(FaultRates { latency, ..FaultRates::default() });
     world.inline.rate = InlineConfigs::DEFAULT.broker_rate;
     world.inline.length_max = LONG_INLINE_BYTES_MAX;
+    world.inline.window = COMMAND_WINDOW;
     world.switch_inline(true);
     world
 }
@@ -266,4 +268,41 @@ async fn plain_batches_are_stored_once_and_in_order_on_both_routes_behind_a_bad_
         assert!(offsets.into_iter().eq(0..=300), "seed {seed}");
         assert!(world.routed("inline") > 0 && world.routed("object") > 0, "seed {seed}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn flushes_do_not_wait_for_the_replies_to_earlier_ones_within_the_window() {
+    for window in [1, COMMAND_WINDOW] {
+        let mut world = world();
+        world.inline.window = window;
+        world.network.set_faults(CallFaults { delay_max: ms(4_000), ..CallFaults::default() });
+        let next_entry = || world.control.apply(CommandBody::Tick).unwrap().index.0;
+        let before = next_entry();
+        let mut tickets = Vec::new();
+        for connection in 0..6 {
+            tickets.push(world.append_plain(connection, 100));
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(next_entry() - before - 1, window as u64, "before the first reply");
+        for (expected, ticket) in (0..).zip(tickets) {
+            assert_eq!(offset_of(ticket).await, expected);
+        }
+        assert_eq!(world.flushes("committed"), window as u64 + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_flushes_behind_a_declined_one_go_into_its_object() {
+    let world = world();
+    world.network.set_faults(CallFaults { delay_max: ms(4_000), ..CallFaults::default() });
+    let mut tickets = Vec::new();
+    for is_enabled in [true, false, true, true] {
+        world.switch_inline(is_enabled);
+        tickets.push(world.append_plain(1, 100));
+        tokio::task::yield_now().await;
+    }
+    for (expected, ticket) in (0..).zip(tickets) {
+        assert_eq!(offset_of(ticket).await, expected);
+    }
+    assert_eq!((world.routed("inline"), world.store.puts().len()), (161, 1));
 }

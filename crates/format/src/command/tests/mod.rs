@@ -104,8 +104,24 @@ fn samples() -> Vec<Command> {
         timed(vec![CommandBody::ChangeSecurity(vec![SecurityChange::Put(
             SecurityEntry::EscapedNames,
         )])]),
+        following_samples(),
     ]
     .concat()
+}
+
+/// The commands with a window, each behind two unfinished ones.
+fn following_samples() -> Vec<Command> {
+    let earlier = [samples_to_level_11(), share::samples()].concat();
+    let following = earlier.into_iter().filter_map(|command| match command.body {
+        CommandBody::CommitInline(flush) => {
+            Some(CommandBody::CommitInline(CommitInline { follows: 2, ..flush }))
+        }
+        CommandBody::ChangeDeliveries(change) => {
+            Some(CommandBody::ChangeDeliveries(ChangeDeliveries { follows: 2, ..change }))
+        }
+        _ => None,
+    });
+    timed(following.collect())
 }
 
 fn expecting_samples() -> Vec<Command> {
@@ -367,6 +383,7 @@ fn samples_to_level_11() -> Vec<Command> {
         CommandBody::CommitInline(CommitInline {
             author: author(1, 300),
             seq: ObjectSeq(200),
+            follows: 0,
             batches: vec![
                 inline_batch(partition(0xa, 0), Some(40)),
                 inline_batch(partition(0xa, 0), Some(50)),

@@ -33,7 +33,12 @@ pub(super) fn samples() -> Vec<Command> {
     let (until, fence) =
         (TimestampMs(1_700_000_000_000), Some(GroupFence::start(GroupEpoch(4_000))));
     timed(vec![
-        CommandBody::ChangeDeliveries(ChangeDeliveries { author, sequence: 900, operations }),
+        CommandBody::ChangeDeliveries(ChangeDeliveries {
+            author,
+            sequence: 900,
+            follows: 0,
+            operations,
+        }),
         CommandBody::ExpireLocks(vec![ExpiredLocks {
             group: group.clone(),
             partition: source,

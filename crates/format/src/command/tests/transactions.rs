@@ -60,6 +60,7 @@ pub(super) fn samples() -> Vec<Command> {
         CommandBody::CommitInline(CommitInline {
             author: author(1, 5),
             seq: ObjectSeq(200),
+            follows: 0,
             batches: vec![InlineBatch { transaction: sent(true), ..inline_batch(first, Some(40)) }],
         }),
         init("billing-1"),
@@ -94,6 +95,7 @@ pub(super) fn alias_samples() -> Vec<Command> {
         CommandBody::CommitInline(CommitInline {
             author,
             seq: ObjectSeq(200),
+            follows: 0,
             batches: vec![inline],
         }),
     ])

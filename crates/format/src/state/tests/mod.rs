@@ -346,12 +346,13 @@ fn samples() -> Vec<StateRecord> {
     samples.extend((1..).zip(outcomes).map(|(broker, outcome)| {
         StateRecord::InlineFlush(
             BrokerId(broker),
-            InlineFlushEntry { seq: ObjectSeq(200), outcome },
+            InlineFlushEntry { seq: ObjectSeq(200), outcome, earlier: Vec::new() },
         )
     }));
     samples.extend(transaction_samples());
     samples.extend(rewrite_samples());
     samples.extend(share::samples());
+    samples.extend(share::window_samples());
     samples.push(job_sample());
     samples.push(document_sample());
     let long = vec![extent(7), inline(8, EXTENT_INLINE_BYTES_MAX + 1)];
@@ -410,7 +411,10 @@ fn transaction_samples() -> Vec<StateRecord> {
         CommittedOffset { offset: Offset(42), leader_epoch: -1, metadata: "note".into() };
     vec![
         StateRecord::Outcome(BrokerId(9), ObjectSeq(18), outcome.clone()),
-        StateRecord::InlineFlush(BrokerId(9), InlineFlushEntry { seq: ObjectSeq(200), outcome }),
+        StateRecord::InlineFlush(
+            BrokerId(9),
+            InlineFlushEntry { seq: ObjectSeq(200), outcome, earlier: Vec::new() },
+        ),
         StateRecord::Transaction(producer, entry),
         StateRecord::AddedPartition(producer, partition, AddedPartitionEntry {}),
         StateRecord::PendingOffset(

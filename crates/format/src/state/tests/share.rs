@@ -46,6 +46,7 @@ pub(super) fn samples() -> [StateRecord; 5] {
         epoch: author.epoch,
         sequence: 900,
         results: vec![Ok(outcome), Err(UnknownGroup)],
+        earlier: Vec::new(),
     };
     let metadata = GroupMetadata {
         generation: 3,
@@ -73,4 +74,20 @@ pub(super) fn samples() -> [StateRecord; 5] {
         StateRecord::Delivery(GroupNumber(10), partition, reserved),
         StateRecord::ShareReply(author.broker, reply),
     ]
+}
+
+/// The replies of a broker with several commands in flight.
+pub(super) fn window_samples() -> [StateRecord; 2] {
+    let reply = ShareReplyEntry {
+        epoch: BrokerEpoch(300),
+        sequence: 900,
+        results: vec![Ok(ShareOutcome::default())],
+        earlier: vec![vec![Err(crate::command::ShareRefusal::Full)], Vec::new()],
+    };
+    let flush = InlineFlushEntry {
+        seq: ObjectSeq(200),
+        outcome: ObjectOutcome::Abandoned,
+        earlier: vec![ObjectOutcome::Committed(Arc::from([])), ObjectOutcome::Abandoned],
+    };
+    [StateRecord::ShareReply(BrokerId(77), reply), StateRecord::InlineFlush(BrokerId(77), flush)]
 }

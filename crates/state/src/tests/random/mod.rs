@@ -303,7 +303,7 @@ impl Comparison {
             Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(JobId::MERGE, *merge)),
             Operation::Move(merge) => CommandBody::CommitMove(self.merge(JobId::MOVE, *merge)),
             Operation::SwitchInline(is_enabled) => switch_inline(*is_enabled),
-            Operation::Inline { broker, stale, skew, batches } => {
+            Operation::Inline { broker, stale, skew, follows, batches } => {
                 let newest = self.model.newest(BrokerId(*broker));
                 let last = newest.and_then(|(_, epoch)| epoch.flushes.keys().last().copied());
                 let batch = |b: &CommitBatch| InlineBatch {
@@ -313,6 +313,7 @@ impl Comparison {
                 CommandBody::CommitInline(CommitInline {
                     author: self.author(*broker, *stale),
                     seq: ObjectSeq(last.map_or(0, |last| last + 1).saturating_add_signed(*skew)),
+                    follows: *follows,
                     batches: self.built(0, batches).batches.iter().map(batch).collect(),
                 })
             }
