@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::archive::ArchiveListing;
 use crate::archive::bucket_log::BucketLog;
 use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
+use crate::raft::messages::lease_loan::PiecePlace;
 use crate::state::State;
 
 /// Where and how often the archive is written.
@@ -59,6 +60,8 @@ pub(crate) struct ArchiveControl {
     pub state: watch::Sender<Option<State>>,
     /// The last entry that the archive is known to have. It outlasts a term.
     pub reached: watch::Sender<AppliedIndex>,
+    /// The last piece that this node's archiver has written or read, while it leads.
+    pub last_piece: watch::Sender<Option<PiecePlace>>,
     /// The reason why the last attempt of this node's archiver has failed.
     pub failure: watch::Sender<Option<String>>,
     /// Whether the attempts have failed for so long that no command waits for the next one.

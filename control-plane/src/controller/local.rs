@@ -12,52 +12,51 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use ottla_control_api::namespace_limits::NamespaceUsage;
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
-    AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane, KnownObject,
-    OffsetsTopicPage, OffsetsTopicRead, PurgeProgress, Query, QueryResult, Session,
+    AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane,
+    EarlyReplyStream, KnownObject, OffsetsTopicPage, OffsetsTopicRead, PurgeProgress, Query,
+    QueryResult, Session,
 };
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::command::{CommandBody, Fenced};
 use ottla_model::{
-    AppliedIndex, BrokerAuthor, BrokerEpoch, ClusterId, ObjectId, ObjectName, TimestampMs,
+    AppliedIndex, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ObjectId, ObjectName, TimestampMs,
 };
 use ottla_rpc::Peers;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::held_commands::HeldCommands;
 use super::leader::leader_term::LeaderTerm;
 use super::leader::leadership::ControllerRole;
+use super::ownership::lease_loan::lend_lease;
 use super::parts::ControllerParts;
 use super::proposer::not_leader;
 use crate::limits::{APPLIED_WAIT_MAX, CALL_DEADLINE, NEXT_MILLISECOND};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
-use crate::raft::{MemberAddress, Raft, StateMachine, ask_leader, member_addresses, quorum_status};
+use crate::raft::{
+    HandsOver, LoanReceiver, MemberAddress, Raft, StateMachine, SyncNotices, ask_leader,
+    member_addresses, quorum_status,
+};
 use crate::state::State;
 use crate::state::queries::is_scan;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct LocalControlPlane {
     cluster: ClusterId,
     pub(super) raft: Raft,
     pub(super) machine: StateMachine,
     pub(super) role: watch::Receiver<ControllerRole>,
     pub(super) peers: Option<Peers>,
+    notices: SyncNotices,
+    loans: LoanReceiver,
+    held: HeldCommands,
 }
 
 #[async_trait]
 impl ControlPlane for LocalControlPlane {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
-        match self.term() {
-            Ok(term) => {
-                let (proposer, command) = term.proposer.for_command(command);
-                if term.namespaces.bounds.applies_to(&command) {
-                    return term.namespaces.bounds.propose(proposer, command);
-                }
-                let propose = |command| term.gate.propose(&proposer, command);
-                term.pressure.admit(command, |command| term.inline.admit(command, propose))
-            }
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+        self.held.propose(self, command)
     }
 
     async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
@@ -129,6 +128,23 @@ impl ControlPlane for LocalControlPlane {
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
         Box::new(self.machine.watch(start))
     }
+
+    fn early_replies(&self, broker: BrokerId) -> Option<EarlyReplyStream> {
+        Some(self.machine.early_replies().open(broker))
+    }
+}
+
+#[async_trait]
+impl HandsOver for LocalControlPlane {
+    /// Lends the successor the lease of the bucket, and sends brokers to it.
+    async fn prepare_hand_over(&self, successor: u64) {
+        if let (Ok(term), Some(peers)) = (self.term(), &self.peers)
+            && lend_lease(&self.raft, peers, &term.gate, successor).await.is_some()
+        {
+            tracing::debug!(successor, "lent the lease of the object store");
+        }
+        self.loans.note_successor(successor);
+    }
 }
 
 impl LocalControlPlane {
@@ -138,7 +154,31 @@ impl LocalControlPlane {
         peers: Option<Peers>,
     ) -> Self {
         let cluster = parts.machine.with(State::cluster);
-        Self { cluster, raft: parts.raft.clone(), machine: parts.machine.clone(), role, peers }
+        Self {
+            cluster,
+            raft: parts.raft.clone(),
+            machine: parts.machine.clone(),
+            role,
+            peers,
+            notices: parts.notices.clone(),
+            loans: parts.loans.clone(),
+            held: HeldCommands::new(parts),
+        }
+    }
+
+    /// Proposes a command in the present term.
+    pub(super) fn propose_now(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        match self.term() {
+            Ok(term) => {
+                let (proposer, command) = term.proposer.for_command(command);
+                if term.namespaces.bounds.applies_to(&command) {
+                    return term.namespaces.bounds.propose(proposer, command);
+                }
+                let propose = |command| term.gate.propose(&proposer, command);
+                term.pressure.admit(command, |command| term.inline.admit(command, propose))
+            }
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
     }
 
     /// The term in which this node leads.
@@ -151,8 +191,8 @@ impl LocalControlPlane {
                 Err(CallError::Unavailable(reason.to_owned()))
             }
             ControllerRole::Following => {
-                let leader = self.leader().map(|leader| leader.address.to_string());
-                Err(CallError::NotLeader { leader })
+                let leader = self.successor().or_else(|| self.leader());
+                Err(CallError::NotLeader { leader: leader.map(|one| one.address.to_string()) })
             }
         }
     }
@@ -163,6 +203,14 @@ impl LocalControlPlane {
         let server = metrics.borrow_watched();
         let node = server.membership_config.membership().get_node(&server.current_leader?)?;
         node.addr.parse().ok()
+    }
+
+    /// The other node to which a hand-over is under way. It holds commands until it leads.
+    fn successor(&self) -> Option<MemberAddress> {
+        let successor = self.loans.successor().filter(|id| id != self.raft.node_id())?;
+        let metrics = self.raft.server_metrics();
+        let server = metrics.borrow_watched();
+        server.membership_config.membership().get_node(&successor)?.addr.parse().ok()
     }
 
     /// The last entry that was committed before this call, as the leader says. `None`: no leader answers.
@@ -178,9 +226,16 @@ impl LocalControlPlane {
         }
     }
 
-    /// A copy of the state that includes every command that any leader replied to before this call.
+    /// A copy of the state that includes every command that any controller replied to before this call.
     async fn current_state(&self) -> Result<State, CallError> {
-        let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        let announced = self.notices.announced();
+        let confirmed = async {
+            let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+            if confirmed.is_ok() {
+                self.machine.until_reached(announced).await;
+            }
+            confirmed
+        };
         let Ok(confirmed) = timeout(CALL_DEADLINE, confirmed).await else {
             let reason = "leadership could not be confirmed in time";
             return Err(CallError::Unavailable(reason.to_owned()));
@@ -353,13 +408,6 @@ impl LocalControlPlane {
 impl LocalControlPlane {
     /// The same, with a role that the test controls.
     pub(super) fn with_role(&self, role: watch::Receiver<ControllerRole>) -> Self {
-        let Self { cluster, raft, machine, peers, .. } = self;
-        Self {
-            cluster: *cluster,
-            raft: raft.clone(),
-            machine: machine.clone(),
-            role,
-            peers: peers.clone(),
-        }
+        Self { role, ..self.clone() }
     }
 }

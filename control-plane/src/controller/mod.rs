@@ -17,6 +17,7 @@ mod archive_control;
 mod bucket_control;
 pub mod data_dir;
 mod error;
+mod held_commands;
 mod leader;
 pub mod local;
 pub mod options;

@@ -7,7 +7,7 @@ use ottla_telemetry::Metrics;
 
 use super::archive_control::ArchiveControl;
 use super::bucket_control::BucketControl;
-use crate::raft::{LoanReceiver, Raft, StateMachine};
+use crate::raft::{LoanReceiver, Raft, StateMachine, SyncNotices};
 use crate::raft_log::RaftLog;
 
 /// The parts that outlive a term.
@@ -22,4 +22,5 @@ pub(crate) struct ControllerParts {
     pub archive: ArchiveControl,
     pub bucket: BucketControl,
     pub loans: LoanReceiver,
+    pub notices: SyncNotices,
 }

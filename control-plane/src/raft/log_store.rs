@@ -11,10 +11,10 @@ use ottla_format::command::CommandBody;
 use ottla_format::raft_entry::EntryContent;
 use ottla_model::AppliedIndex;
 
-use super::StateMachine;
 use super::types::{
     TypeConfig, log_entry, log_id, raft_entry, raft_log_id, raft_vote, vote_record,
 };
+use super::{StateMachine, SyncNotices};
 use crate::archive::bucket_log::{BucketLog, LogAppend};
 use crate::limits::APPEND_BYTES_MAX;
 use crate::raft_log::{LogEntry, LogIdentity, OnDurable, RaftLog};
@@ -25,6 +25,7 @@ pub struct LogStore {
     log: RaftLog,
     identity: LogIdentity,
     bucket: Option<BucketSink>,
+    notices: SyncNotices,
 }
 
 /// The way of entries into the bucket.
@@ -63,7 +64,12 @@ impl BucketSink {
 impl LogStore {
     /// The log of the node with this identity.
     pub fn new(log: RaftLog, identity: LogIdentity) -> Self {
-        Self { log, identity, bucket: None }
+        Self { log, identity, bucket: None, notices: SyncNotices::default() }
+    }
+
+    /// The notices about its syncs.
+    pub fn notices(&self) -> SyncNotices {
+        self.notices.clone()
     }
 
     /// The same with the log in a bucket, if there is one. That is for the only voter.
@@ -151,7 +157,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<LogEntry> = entries.into_iter().map(log_entry).collect();
-        let on_durable: OnDurable = Box::new(|result| callback.io_completed(result));
+        self.notices.note_appended(&entries);
+        let last = entries.last().map(|last| last.entry.id);
+        let own = last.filter(|id| id.node == self.identity.node).map(|id| (id, self.notices()));
+        let on_durable: OnDurable = Box::new(|result| {
+            if let Some((id, notices)) = own.filter(|_| result.is_ok()) {
+                notices.note_synced(id);
+            }
+            callback.io_completed(result);
+        });
         let Some(bucket) = &mut self.bucket else {
             return self.log.append(entries, on_durable).await;
         };

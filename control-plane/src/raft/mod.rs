@@ -8,6 +8,8 @@
 //! | [`log_store`] | openraft's `RaftLogStorage` over [`crate::raft_log`] |
 //! | [`types`], [`runtime`] | the type parameters, the conversions to our own types, the runtime |
 //! | [`network`], [`raft_server`] | requests to the other controllers, and the answers to theirs |
+//! | `append_sender`, `append_receiver` | the stream of appends to a follower |
+//! | `sync_notices`, `early_replies` | commits that a follower knows of before the leader |
 //! | [`messages`], [`member_address`] | what both send, as bytes |
 //! | `snapshot_sender`, [`snapshot_receiver`] | a snapshot on its way to a follower |
 //! | [`quorum`], [`ask_leader`](mod@ask_leader) | the members, and the way to the leader that changes them |
@@ -15,8 +17,11 @@
 //! | [`progress`] | the entries that a node has reached, for checks |
 //! | `command_counters`, `state_gauges` | metrics |
 
+mod append_receiver;
+mod append_sender;
 pub mod ask_leader;
 mod command_counters;
+mod early_replies;
 mod hand_over;
 mod loan_receiver;
 pub mod log_store;
@@ -32,6 +37,7 @@ mod snapshot_sender;
 mod state_gauges;
 pub mod state_machine;
 pub mod state_machine_store;
+mod sync_notices;
 pub mod types;
 
 #[cfg(test)]
@@ -48,12 +54,13 @@ pub use network::ControllerNetwork;
 pub use ottla_model::MemberAddress;
 pub use progress::RaftProgress;
 pub use quorum::QuorumService;
-pub(crate) use quorum::quorum_status;
+pub(crate) use quorum::{HandsOver, quorum_status};
 pub use raft_server::RaftServer;
 pub use runtime::with_seed;
 pub use snapshot_receiver::SnapshotReceiver;
 pub use state_machine::StateMachine;
 pub use state_machine_store::StateMachineStore;
+pub use sync_notices::SyncNotices;
 pub use types::{EncodedCommand, OnReply, TypeConfig};
 
 /// A running Raft node.

@@ -5,7 +5,8 @@
 //! openraft gives an append the time of one heartbeat. That is right for heartbeats and too short for
 //! entries, which a follower acknowledges after its sync: a disk that takes longer would be sent the same
 //! entries again and again. So an append with entries may take [`APPEND_DEADLINE`]. Each follower has a
-//! task of its own in openraft: one that hangs delays no other, nor a commit.
+//! task of its own in openraft: one that hangs delays no other, nor a commit. On a [stream](super::append_sender), the
+//! deadline counts from the reply before.
 //!
 //! # Addresses
 //!
@@ -21,6 +22,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::RPCOption;
@@ -30,10 +33,13 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use ottla_format::codec::DecodeError;
 use ottla_model::{BrokerId, HostPort};
-use ottla_rpc::{Method, Peers, RpcError};
+use ottla_rpc::{Method, Peers, RpcError, RpcStream, StreamMethod};
 
-use super::messages::append::AppendReply;
+use super::SyncNotices;
+use super::append_sender::{AppendResponses, send_appends};
+use super::messages::append::{AppendRange, AppendReply, AppendsOpening};
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::{MessageBody, decode_reply, encode_request};
 use super::snapshot_sender::send_snapshot;
@@ -51,12 +57,17 @@ pub struct ControllerNetwork {
     listed: BTreeMap<BrokerId, HostPort>,
     /// Failed calls by Raft id. openraft makes new connections for each election.
     failed: BTreeMap<u64, Arc<AtomicUsize>>,
+    notices: SyncNotices,
 }
 
 impl ControllerNetwork {
     /// A network with these addresses in the settings.
-    pub fn new(peers: Option<Peers>, listed: BTreeMap<BrokerId, HostPort>) -> Self {
-        Self { peers, listed, failed: BTreeMap::new() }
+    pub fn new(
+        peers: Option<Peers>,
+        listed: BTreeMap<BrokerId, HostPort>,
+        notices: SyncNotices,
+    ) -> Self {
+        Self { peers, listed, failed: BTreeMap::new(), notices }
     }
 }
 
@@ -76,6 +87,7 @@ impl RaftNetworkFactory<TypeConfig> for ControllerNetwork {
             raft_id: target,
             addresses: known.into_iter().chain(listed).collect(),
             failed: self.failed.entry(target).or_default().clone(),
+            notices: self.notices.clone(),
         }
     }
 }
@@ -85,11 +97,12 @@ impl RaftNetworkFactory<TypeConfig> for ControllerNetwork {
 pub struct MemberConnection {
     peers: Option<Peers>,
     /// The addressee: at its address may be another one by now.
-    raft_id: u64,
+    pub(super) raft_id: u64,
     /// Where it may be: at most two, and none when the membership has no address for it.
     addresses: Vec<HostPort>,
     /// The number of failed calls, which chooses the address.
     failed: Arc<AtomicUsize>,
+    pub(super) notices: SyncNotices,
 }
 
 impl MemberConnection {
@@ -99,30 +112,72 @@ impl MemberConnection {
         request: &impl MessageBody,
         within: Duration,
     ) -> Result<R, RPCError<TypeConfig>> {
-        let turn = self.failed.load(Ordering::Relaxed) % self.addresses.len().max(1);
-        let (Some(peers), Some(address)) = (&self.peers, self.addresses.get(turn)) else {
-            let reason = format!("no known address for Raft node {}", self.raft_id);
-            return Err(RPCError::Unreachable(unreachable(reason)));
-        };
+        let (peers, address) = self.route()?;
         let request = encode_request(self.raft_id, request);
-        let reply = peers.call(address, method, request, within).await;
-        let result = Self::result(reply);
-        if result.is_err() {
-            self.failed.fetch_add(1, Ordering::Relaxed);
-        }
-        result
+        self.result(peers.call(address, method, request, within).await)
     }
 
-    fn result<R: MessageBody>(reply: Result<Bytes, RpcError>) -> Result<R, RPCError<TypeConfig>> {
-        match reply {
-            Ok(reply) => {
-                decode_reply(&reply).map_err(|error| RPCError::Unreachable(unreachable(error)))
-            }
+    /// Sends one append, and waits for its reply.
+    pub(super) async fn append(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+        option: &RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let is_heartbeat = request.entries.is_empty();
+        let within = if is_heartbeat { option.hard_ttl() } else { APPEND_DEADLINE };
+        let (peers, address) = self.route()?;
+        let encoded = encode_request(self.raft_id, request);
+        let reply = peers.call(address, Method::AppendEntries, encoded, within).await;
+        self.append_result(reply, Some(AppendRange::of(request)))
+    }
+
+    /// Opens a stream of appends. `None`: the member refuses it, as earlier releases do.
+    pub(super) async fn open_appends(&self) -> Result<Option<RpcStream>, RPCError<TypeConfig>> {
+        let (peers, address) = self.route()?;
+        let opening = encode_request(self.raft_id, &AppendsOpening);
+        match peers.open(address, StreamMethod::Appends, opening, APPEND_DEADLINE).await {
+            Ok(stream) => Ok(Some(stream)),
+            Err(RpcError::Refused(_)) => Ok(None),
+            Err(error) => Err(self.failure(error)),
+        }
+    }
+
+    /// The result of the append with this range. `None`: no append is in flight.
+    pub(super) fn append_result(
+        &self,
+        reply: Result<Bytes, RpcError>,
+        range: Option<AppendRange>,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let reply: AppendReply = self.result(reply)?;
+        let impossible = || RPCError::Unreachable(unreachable("its reply fits no append"));
+        range.and_then(|range| reply.result(range)).ok_or_else(impossible)
+    }
+
+    /// The address whose turn it is.
+    fn route(&self) -> Result<(&Peers, &HostPort), RPCError<TypeConfig>> {
+        let turn = self.failed.load(Ordering::Relaxed) % self.addresses.len().max(1);
+        self.peers.as_ref().zip(self.addresses.get(turn)).ok_or_else(|| {
+            let reason = format!("no known address for Raft node {}", self.raft_id);
+            RPCError::Unreachable(unreachable(reason))
+        })
+    }
+
+    fn result<R: MessageBody>(
+        &self,
+        reply: Result<Bytes, RpcError>,
+    ) -> Result<R, RPCError<TypeConfig>> {
+        let damaged = |error: DecodeError| RpcError::Refused(error.to_string());
+        let decoded = reply.and_then(|reply| decode_reply(&reply).map_err(damaged));
+        decoded.map_err(|error| self.failure(error))
+    }
+
+    /// Counts a failed call.
+    fn failure(&self, error: RpcError) -> RPCError<TypeConfig> {
+        self.failed.fetch_add(1, Ordering::Relaxed);
+        match error {
             // openraft repeats it at once.
-            Err(error @ RpcError::OutcomeUnknown(_)) => {
-                Err(RPCError::Network(NetworkError::new(&error)))
-            }
-            Err(error) => Err(RPCError::Unreachable(unreachable(error))),
+            RpcError::OutcomeUnknown(_) => RPCError::Network(NetworkError::new(&error)),
+            _ => RPCError::Unreachable(unreachable(error)),
         }
     }
 }
@@ -140,11 +195,18 @@ impl RaftNetworkV2<TypeConfig> for MemberConnection {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let is_heartbeat = request.entries.is_empty();
-        let within = if is_heartbeat { option.hard_ttl() } else { APPEND_DEADLINE };
-        let reply: AppendReply = self.call(Method::AppendEntries, &request, within).await?;
-        let impossible = || unreachable("it reports a conflict before the first entry");
-        reply.result(&request).ok_or_else(|| RPCError::Unreachable(impossible()))
+        self.append(&request, &option).await
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendResponses<'s>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(std::future::ready(Ok(send_appends(self, Box::pin(input), option))))
     }
 
     async fn vote(

@@ -12,8 +12,10 @@
 //! A machine that got a new disk is a new member under its old node id. Its promotion removes the old member.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::impls::BasicNode;
@@ -34,6 +36,14 @@ pub struct QuorumService {
     raft: Raft,
     vital: VitalTasks,
     clock: Clock,
+    leader: Arc<OnceLock<Weak<dyn HandsOver>>>,
+}
+
+/// The work of a leader before it transfers its leadership.
+#[async_trait]
+pub(crate) trait HandsOver: Send + Sync {
+    /// Prepares the hand-over to the voter with this Raft id.
+    async fn prepare_hand_over(&self, successor: u64);
 }
 
 type MemberChange = ChangeMembers<u64, BasicNode>;
@@ -41,7 +51,12 @@ type MemberChange = ChangeMembers<u64, BasicNode>;
 impl QuorumService {
     /// The service over this node's Raft.
     pub fn new(raft: Raft, vital: VitalTasks, clock: Clock) -> Self {
-        Self { raft, vital, clock }
+        Self { raft, vital, clock, leader: Arc::default() }
+    }
+
+    /// Lets `leader` prepare each transfer that an operator asks for.
+    pub(crate) fn hand_over_with(&self, leader: Weak<dyn HandsOver>) {
+        assert!(self.leader.set(leader).is_ok(), "a controller starts once");
     }
 
     /// Answers a request.
@@ -95,6 +110,9 @@ impl QuorumService {
         }
         if !metrics.membership_config.voter_ids().any(|voter| voter == to) {
             return QuorumReply::Refused(format!("Raft node {to} is not a voter"));
+        }
+        if let Some(leader) = self.leader.get().and_then(Weak::upgrade) {
+            leader.prepare_hand_over(to).await;
         }
         if let Err(fatal) = self.raft.trigger().transfer_leader(to).await {
             return QuorumReply::Refused(fatal.to_string());

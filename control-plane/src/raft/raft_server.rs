@@ -14,10 +14,11 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use ottla_format::codec::DecodeError;
 use ottla_format::raft_entry::LogId;
 use ottla_model::AppliedIndex;
-use ottla_rpc::{PeerNode, RaftService, RpcError};
+use ottla_rpc::{MessageStream, PeerNode, RaftService, ReplyStream, RpcError};
 use parking_lot::Mutex;
 
-use super::messages::append::AppendReply;
+use super::append_receiver::receive_appends;
+use super::messages::append::{AppendReply, AppendsOpening};
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::introduction::{Introduction, IntroductionRequest};
 use super::messages::quorum::QuorumRequest;
@@ -58,9 +59,25 @@ pub(crate) struct RunningRaft {
 }
 
 impl RunningRaft {
+    /// The body of a request to this Raft node.
+    pub(super) fn decode<B: MessageBody>(&self, request: &[u8]) -> Result<B, RpcError> {
+        let (addressee, body) = decode_request(request).map_err(undecodable)?;
+        let own = self.introduction.raft_id;
+        if addressee != own {
+            return Err(RpcError::Refused(format!(
+                "this is Raft node {own}, but the request is for Raft node {addressee}, whose data \
+                 directory is gone"
+            )));
+        }
+        Ok(body)
+    }
+
     /// Ends this controller when the leader has another entry in the place of one that is applied here. Raft takes
     /// applied entries for the same everywhere, and would go on with a state that no other controller has.
-    fn check_history(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), RpcError> {
+    pub(super) fn check_history(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<(), RpcError> {
         // Raft refuses a former leader, whose last entries nobody else has.
         let LeaderId { term, node_id } = request.vote.leader_id;
         if self.log.vote().is_some_and(|own| (own.term, own.candidate) > (term, node_id)) {
@@ -132,19 +149,12 @@ impl RaftServer {
     /// The running Raft node and a request to it.
     fn accept<B: MessageBody>(&self, request: &[u8]) -> Result<(Arc<RunningRaft>, B), RpcError> {
         let running = self.running()?;
-        let (addressee, body) = decode_request(request).map_err(undecodable)?;
-        let own = running.introduction.raft_id;
-        if addressee != own {
-            return Err(RpcError::Refused(format!(
-                "this is Raft node {own}, but the request is for Raft node {addressee}, whose data \
-                 directory is gone"
-            )));
-        }
+        let body = running.decode(request)?;
         Ok((running, body))
     }
 }
 
-fn not_running() -> RpcError {
+pub(super) fn not_running() -> RpcError {
     RpcError::Unreachable("the controller is not running".to_owned())
 }
 
@@ -181,6 +191,16 @@ impl RaftService for RaftServer {
         }
     }
 
+    async fn appends(
+        &self,
+        _peer: &PeerNode,
+        opening: Bytes,
+        appends: MessageStream,
+    ) -> Result<ReplyStream, RpcError> {
+        let (running, AppendsOpening) = self.accept(&opening)?;
+        Ok(receive_appends(Arc::downgrade(&running), &running.raft, appends).await)
+    }
+
     async fn vote(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         let (running, candidacy) = self.accept::<Candidacy>(&request)?;
         let request = candidacy.request(running.log.vote().as_ref().map(raft_vote));
@@ -203,6 +223,7 @@ impl RaftService for RaftServer {
 
     async fn transfer_leader(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         let (running, request) = self.accept::<TransferLeaderRequest<TypeConfig>>(&request)?;
+        running.loans.note_successor(*request.to_node_id());
         let accepted = running.raft.handle_transfer_leader(request).await.map_err(stopped)?;
         if let Err(reason) = &accepted {
             tracing::info!(%reason, "this controller declined a leadership transfer");
@@ -212,6 +233,7 @@ impl RaftService for RaftServer {
 
     async fn hand_over(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         let (running, step) = self.accept(&request)?;
+        running.loans.note_successor(running.introduction.raft_id);
         Ok(encode_reply(&running.loans.receive(step)))
     }
 

@@ -14,10 +14,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use ottla_control_api::view::Change;
 use ottla_control_api::watch::WatchStart;
 use ottla_env::VitalTasks;
-use ottla_format::raft_entry::AppliedPosition;
+use ottla_format::raft_entry::{AppliedPosition, LogId};
 use ottla_model::AppliedIndex;
 use tokio::sync::watch;
 
+use super::early_replies::EarlyReplies;
 use crate::state::State;
 use crate::state::change_tracker::DirtyKeys;
 use crate::watch::{StateWatch, Watches};
@@ -27,6 +28,7 @@ use crate::watch::{StateWatch, Watches};
 pub struct StateMachine {
     inner: Arc<Mutex<StateMachineInner>>,
     watches: Watches,
+    early_replies: EarlyReplies,
     applied: watch::Sender<AppliedIndex>,
     /// Reports a panic of an apply.
     vital: VitalTasks,
@@ -54,6 +56,7 @@ impl StateMachine {
         Self {
             inner,
             watches: Watches::new(applied, move || lock(&copied).state.clone()),
+            early_replies: EarlyReplies::default(),
             applied: watch::Sender::new(applied),
             vital: VitalTasks::default(),
         }
@@ -91,6 +94,23 @@ impl StateMachine {
         self.lock().position.clone()
     }
 
+    /// Calls `read` on that position itself, under the state's lock.
+    pub fn with_position<T>(&self, read: impl FnOnce(&AppliedPosition) -> T) -> T {
+        read(&self.lock().position)
+    }
+
+    /// Whether this entry is applied, or one of a later leader.
+    pub fn has_reached(&self, id: Option<LogId>) -> bool {
+        self.lock().position.last >= id
+    }
+
+    /// Waits for [`Self::has_reached`].
+    pub async fn until_reached(&self, id: Option<LogId>) {
+        let mut applied = self.applied();
+        // The sender lives as long as this.
+        while !self.has_reached(id) && applied.changed().await.is_ok() {}
+    }
+
     /// A copy for the checkpoint, with the keys that changed since the last one.
     pub fn cut_checkpoint(&self) -> (State, DirtyKeys, AppliedPosition) {
         let mut inner = self.lock();
@@ -113,9 +133,15 @@ impl StateMachine {
         self.watches.open(start)
     }
 
-    /// Ends all watches.
+    /// The replies that brokers get from this node while it follows.
+    pub fn early_replies(&self) -> &EarlyReplies {
+        &self.early_replies
+    }
+
+    /// Ends all watches, and the streams of early replies.
     pub fn close_watches(&self) {
         self.watches.close();
+        self.early_replies.close();
     }
 
     /// See [`State::break_an_invariant`].

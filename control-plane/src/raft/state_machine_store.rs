@@ -143,6 +143,9 @@ impl StateMachineStore {
                             inner.inline_bytes += flush.record_bytes() as u64;
                         }
                         changes.push((index, applied.changes));
+                        if responder.is_none() {
+                            self.machine.early_replies().offer(id, &command.body, &applied.reply);
+                        }
                         Some(applied.reply)
                     }
                 };

@@ -6,11 +6,11 @@ use ottla_format::command::{CommandBody, CommandReply};
 use ottla_format::feature_level::COMMAND_WINDOW_FROM;
 use ottla_format::limits::COMMAND_WINDOW;
 use ottla_format::wire_value::{ReplyKind, TypedRequest, wire_struct};
-use ottla_model::{AppliedIndex, FeatureLevel};
+use ottla_model::{AppliedIndex, BrokerId, FeatureLevel};
 
 use crate::watch::{Watch, WatchStart};
 use crate::{
-    BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases,
+    BrokerSessions, CallError, EarlyReplyStream, ExtentQueries, GroupStore, Inspection, JobLeases,
     MergeControl, MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query,
     QueryResult, ShareControl, Surveys, SweepControl, TopicCommands, TransactionControl,
 };
@@ -67,6 +67,11 @@ pub trait ControlPlane:
 
     /// Follows the state from `start` on: see [`crate::watch`].
     fn watch(&self, start: WatchStart) -> Box<dyn Watch>;
+
+    /// The [early replies](crate::EarlyReply) to a broker from now on. Only a controller has any.
+    fn early_replies(&self, _broker: BrokerId) -> Option<EarlyReplyStream> {
+        None
+    }
 }
 
 /// The calls of a [`ControlPlane`], with the replies that their declarations name.

@@ -125,15 +125,15 @@ impl NodeRpc {
         &self,
         local: Option<Arc<dyn ControlPlane>>,
         random: &Random,
-    ) -> Arc<dyn ControlPlane> {
+    ) -> ClusterControlPlane {
         let address = self.address.clone();
-        Arc::new(ClusterControlPlane::new(ControlPlaneClients {
+        ClusterControlPlane::new(ControlPlaneClients {
             controllers: self.controllers.clone(),
             local: local.map(|plane| LocalController { address, plane }),
             peers: self.peers.clone(),
             random: random.clone(),
             tasks: self.vital.clone(),
-        }))
+        })
     }
 
     /// The broker of this node as a part of its zone's cache.

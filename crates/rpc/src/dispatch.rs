@@ -180,6 +180,10 @@ impl AcceptedConnection {
         let opening = opening.ok_or_else(|| RpcError::Refused("the stream is empty".to_owned()))?;
         let messages = self.until_drain(messages);
         match method {
+            StreamMethod::Appends => self.services.raft()?.appends(&peer, opening, messages).await,
+            StreamMethod::EarlyReplies => {
+                self.services.control()?.early_replies(&peer, opening, messages).await
+            }
             StreamMethod::Propose => {
                 self.services.control()?.propose(&peer, opening, messages).await
             }

@@ -134,6 +134,11 @@ impl Link {
         }
     }
 
+    /// The newest feature level that the peer knows.
+    pub fn peer_level(&self) -> FeatureLevel {
+        FeatureLevel(self.peer_level.load(Ordering::Relaxed))
+    }
+
     /// The number of calls since it was opened.
     pub fn calls(&self) -> u64 {
         self.calls.load(Ordering::Relaxed)
@@ -202,7 +207,7 @@ impl Link {
         let codec = ProstCodec::<Message, Message>::default();
         let path = PathAndQuery::from_static(path);
         let replies = self.grpc().streaming(requests, path, codec).await?.into_inner();
-        let peer_level = FeatureLevel(self.peer_level.load(Ordering::Relaxed));
+        let peer_level = self.peer_level();
         let in_use = (self, in_flight);
         let replies = replies.map(move |reply| {
             let _ = &in_use;

@@ -1,5 +1,7 @@
 //! The methods of `proto/ottla.proto`.
 
+use ottla_model::FeatureLevel;
+
 use crate::limits::{CALLS_PER_CONNECTION_MAX, WAITING_CALLS_PER_CONNECTION_MAX};
 
 /// A group of methods that one part of a node answers. Each has a connection of its own.
@@ -107,12 +109,26 @@ methods! {
 methods! {
     /// A method with an opening request, and messages in both directions afterwards.
     StreamMethod {
+        /// Raft's AppendEntries, each sent without waiting for the reply to the one before.
+        Appends = Raft "appends",
+        /// The replies to a broker's commands that a follower has before the leader.
+        EarlyReplies = Control "early_replies",
         /// Commands for the control plane; their results come in the order of the commands.
         Propose = Control "propose",
         /// Events of the control plane's state.
         Watch = Control "watch",
         /// The pieces of a range of an object.
         ReadBlocks = Blocks "read_blocks",
+    }
+}
+
+impl StreamMethod {
+    /// The feature level that a node must know to have this method.
+    pub(crate) const fn since(self) -> FeatureLevel {
+        match self {
+            Self::Appends | Self::EarlyReplies => FeatureLevel(16),
+            Self::Propose | Self::Watch | Self::ReadBlocks => FeatureLevel::NONE,
+        }
     }
 }
 

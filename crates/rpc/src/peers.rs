@@ -150,7 +150,8 @@ impl Peers {
     }
 
     /// Opens a stream to a peer with its first message. `within` bounds the opening alone; a stream ends by
-    /// itself when its peer does not answer pings.
+    /// itself when its peer does not answer pings. A peer of a release without the method is not asked: the error is
+    /// [`RpcError::Refused`].
     ///
     /// # Errors
     /// See [`RpcError`].
@@ -165,6 +166,9 @@ impl Peers {
         let result = async {
             RpcError::check_length(opening.len())?;
             let link = self.0.link(self.key(peer, method.service()), false, deadline).await?;
+            if link.peer_level() < method.since() {
+                return Err(RpcError::Refused(format!("it lacks the method {}", method.name())));
+            }
             let opening = Arc::clone(&link).open_stream(method.path(), opening);
             let stream = timeout_at(deadline, opening).await.unwrap_or_else(|_| Err(late(within)));
             // The owner of blocks refuses requests whenever it is busy.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioTimer;
-use ottla_env::VitalTasks;
 use ottla_env::net::{Listener, Socket};
+use ottla_env::{VitalTasks, compiled_once};
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -80,13 +80,16 @@ impl RpcServer {
         while connections.join_next().await.is_some() {}
     }
 
-    /// Serves an admitted caller for as long as its certificate is valid.
+    /// Serves an admitted caller for as long as its certificate is valid. HTTP/2 is compiled here for that, with this crate's
+    /// optimisation, and not in the crate that starts the server.
+    #[compiled_once]
     async fn serve_caller(
         self,
         check: Arc<CallerCheck>,
-        (socket, address, mark): (Socket, SocketAddr, PendingMark),
+        caller: (Socket, SocketAddr, PendingMark),
         is_draining: watch::Receiver<bool>,
     ) -> Result<(), String> {
+        let (socket, address, mark) = caller;
         let Some((socket, proof)) = check.admit(socket, address).await else { return Ok(()) };
         drop(mark);
         let Self { local, services, metrics, tasks } = self;

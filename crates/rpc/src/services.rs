@@ -26,6 +26,14 @@ pub trait RaftService: Send + Sync + 'static {
     /// Answers Raft's AppendEntries.
     async fn append_entries(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError>;
 
+    /// Answers a stream of Raft's AppendEntries in their order, until the caller ends its side.
+    async fn appends(
+        &self,
+        peer: &PeerNode,
+        opening: Bytes,
+        appends: MessageStream,
+    ) -> Result<ReplyStream, RpcError>;
+
     /// Answers Raft's RequestVote.
     async fn vote(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError>;
 
@@ -61,6 +69,14 @@ pub trait ControlService: Send + Sync + 'static {
 
     /// Replies with events until the caller ends its side.
     async fn watch(
+        &self,
+        peer: &PeerNode,
+        request: Bytes,
+        until_end: MessageStream,
+    ) -> Result<ReplyStream, RpcError>;
+
+    /// Replies with the early replies to a broker's commands until the caller ends its side.
+    async fn early_replies(
         &self,
         peer: &PeerNode,
         request: Bytes,

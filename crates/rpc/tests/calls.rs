@@ -57,6 +57,15 @@ impl RaftService for Echo {
         self.echo(peer, request).await
     }
 
+    async fn appends(
+        &self,
+        _: &PeerNode,
+        _: Bytes,
+        appends: MessageStream,
+    ) -> Result<ReplyStream, RpcError> {
+        Ok(appends.map(Ok).boxed())
+    }
+
     async fn vote(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         self.echo(peer, request).await
     }
@@ -108,6 +117,15 @@ impl ControlService for Echo {
     ) -> Result<ReplyStream, RpcError> {
         let end = async move { while until_end.next().await.is_some() {} };
         Ok(stream::repeat(Ok(request)).take_until(Box::pin(end)).boxed())
+    }
+
+    async fn early_replies(
+        &self,
+        peer: &PeerNode,
+        request: Bytes,
+        until_end: MessageStream,
+    ) -> Result<ReplyStream, RpcError> {
+        self.watch(peer, request, until_end).await
     }
 }
 

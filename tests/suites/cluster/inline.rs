@@ -101,6 +101,41 @@ async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
     Ok(())
 }
 
+/// The early replies that brokers have taken since their start.
+async fn early_replies(brokers: &[Ottla]) -> Result<f64> {
+    let mut replies = 0.0;
+    for broker in brokers {
+        replies += broker.scrape().await?.sum("ottla_rpc_early_replies_total", &[]);
+    }
+    Ok(replies)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_that_a_follower_has_acknowledged_outlast_the_leader() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-early-replies")?;
+    let (_store, mut cluster) = new_cluster(&scratch, &ZONES).await?;
+    cluster.start().await?;
+    let clients = RealClients::start(&cluster.bootstrap()).await?;
+    for is_killed in [true, false] {
+        let before = early_replies(&cluster.brokers).await?;
+        let wait = Wait::new("replies of a follower", SOON);
+        while early_replies(&cluster.brokers).await? == before {
+            wait.pause().await?;
+        }
+        let leader = cluster.leader().await?;
+        match is_killed {
+            true => cluster.controllers[leader].kill().await?,
+            false => drop(cluster.controllers[leader].stop().await?),
+        }
+        cluster.start().await?;
+        until_routed(&cluster.brokers, Route::Inline).await?;
+    }
+    println!("{:?}", clients.stop().await?);
+    scratch.done();
+    Ok(())
+}
+
 #[tokio::test]
 async fn inline_records_cost_no_traffic_in_a_cluster_of_one_zone() -> Result<()> {
     ottla_tests::isolate!(Light);

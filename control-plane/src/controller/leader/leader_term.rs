@@ -94,6 +94,9 @@ impl LeaderTerm {
             offsets_retention: options.offsets_retention,
         };
         let gate = ProofGate::new(parts, options.node_id, (leader.term, leader.node_id));
+        let leased = gate.clone();
+        let lease_left = Box::new(move || leased.commit_time_left());
+        parts.notices.begin_term(gate.leader, machine.clone(), lease_left);
         let address = options.address.as_ref().map(ToString::to_string).unwrap_or_default();
         let keeper = Keeper::new(parts, gate.clone(), address);
         let witnesses = TimeWitnesses {

@@ -93,6 +93,7 @@ impl LeadershipTask {
             self.publish(role);
             if let Some(term) = self.running.take() {
                 tracing::info!("this controller is no longer the leader");
+                self.parts.notices.end_term();
                 term.end(reason).await;
             }
             if is_last {
@@ -143,6 +144,7 @@ impl LeadershipTask {
 /// Waits until this node is elected. `None`: Raft has stopped.
 async fn elected(raft: &Raft) -> Option<CommittedLeaderIdOf<TypeConfig>> {
     let mut metrics = raft.server_metrics();
+    let mut votes = raft.watch_vote_progress();
     loop {
         let own = {
             let server = metrics.borrow_and_update();
@@ -151,7 +153,11 @@ async fn elected(raft: &Raft) -> Option<CommittedLeaderIdOf<TypeConfig>> {
         if own.is_some() {
             return own;
         }
-        metrics.changed().await.ok()?;
+        // A follower's metrics change with every append. It leads only after a vote for itself.
+        match votes.get().is_some_and(|vote| vote.leader_id.node_id != *raft.node_id()) {
+            true => votes.changed().await.ok()?,
+            false => metrics.changed().await.ok()?,
+        }
     }
 }
 

@@ -192,10 +192,11 @@ impl Keeper {
         !proof.is_over && (proof.is_wanted || proof.asked > proof.answered)
     }
 
-    /// Whether a successor may commit under this keeper's lease.
+    /// Whether a successor may commit under this keeper's lease, or a follower reply to an entry that this node has not applied.
     fn is_lent(&self) -> bool {
         let lent = self.gate.proof.borrow().extension.lent;
         lent.is_some_and(|lease| !lease.left(&self.parts.clock).is_zero())
+            || !self.parts.machine.has_reached(self.parts.notices.announced())
     }
 
     /// Whether the log has more than ticks behind the entry of a claim, or may have at any moment.

@@ -73,7 +73,8 @@ pub(crate) struct Proof {
 /// The times beyond a term's own commits in which a claim counts.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LeaseExtension {
-    /// The lease of the leader before, until the first claim of this term. It permits commits only.
+    /// The lease of the leader before, until the first claim of this term. It permits commits, and
+    /// pieces behind the one that it names.
     pub borrowed: Option<ClaimLease>,
     /// The lease that a successor may be using.
     pub lent: Option<ClaimLease>,

@@ -4,6 +4,8 @@
 //! second one follows the apply, and makes the acknowledgement safe: the object and the entry existed under the lease,
 //! so the next owner finds them however late the reply leaves. A freeze between the two fails the second.
 //!
+//! A broker that takes a follower's [early reply](ottla_control_api::EarlyReply) makes the second check itself.
+//!
 //! Replies to a broker keep their order, so a commit that waits delays its group commits. A commit therefore waits
 //! [`PROOF_WAIT_MAX`] at most, and later ones are refused at once until there is a lease again.
 //!
@@ -39,6 +41,7 @@ use crate::limits::{
     PROOF_WAIT_MAX,
 };
 use crate::raft::StateMachine;
+use crate::raft::messages::lease_loan::PiecePlace;
 use crate::state::State;
 
 /// The gate of one term; cheap to clone.
@@ -49,6 +52,8 @@ pub(crate) struct ProofGate {
     pub leader: (u64, u64),
     /// The number in claims of the leader that has lent its lease.
     pub lender: Option<u64>,
+    /// The last piece of the archive that it knew.
+    pub lent_piece: Option<PiecePlace>,
     options: watch::Receiver<Option<BucketOptions>>,
     archive: ArchiveControl,
     lag: ArchiveLag,
@@ -72,6 +77,7 @@ impl ProofGate {
             proof: watch::Sender::new(proof),
             leader,
             lender: loan.map(|loan| loan.holder),
+            lent_piece: loan.and_then(|loan| loan.last_piece),
             options: parts.bucket.options.subscribe(),
             archive: parts.archive.clone(),
             lag: ArchiveLag::new(parts.archive.clone(), archive_complete),
@@ -181,6 +187,11 @@ impl ProofGate {
         reached
     }
 
+    /// The last piece of the archive that this term knows.
+    pub fn last_piece(&self) -> Option<PiecePlace> {
+        *self.archive.last_piece.borrow()
+    }
+
     /// The lag of the archive in this term.
     pub fn lag(&self) -> &ArchiveLag {
         &self.lag
@@ -282,10 +293,22 @@ impl ProofGate {
             && (!self.has_bucket() || self.has_lease(&self.proof.borrow()))
     }
 
-    fn may_commit(&self) -> bool {
-        let borrowed = self.proof.borrow().extension.borrowed;
-        let has_loan = borrowed.is_some_and(|lease| !lease.left(&self.clock).is_zero());
-        self.is_proven() || (has_loan && self.archive.divergence().is_none())
+    /// Whether there is a lease, or a loan.
+    pub fn may_commit(&self) -> bool {
+        !self.commit_time_left().is_zero()
+    }
+
+    /// For how long commits may be acknowledged, by the term's own lease or by its loan.
+    pub fn commit_time_left(&self) -> Duration {
+        if self.archive.divergence().is_some() {
+            return Duration::ZERO;
+        }
+        if !self.has_bucket() {
+            return Duration::MAX;
+        }
+        let proof = self.proof.borrow();
+        let leases = proof.lease.into_iter().chain(proof.extension.borrowed);
+        leases.map(|lease| lease.left(&self.clock)).max().unwrap_or_default()
     }
 
     /// Keeps the claim until its lease ends. Returns the rest of that, with the number of its holder.

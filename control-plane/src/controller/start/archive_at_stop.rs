@@ -28,12 +28,13 @@ use crate::archive::{ArchiveError, ArchiveListing, line_of, read_piece};
 use crate::controller::archive_control::ArchiveControl;
 use crate::controller::leader::client_changes::last_client_change;
 use crate::controller::leader::leadership::ControllerRole;
-use crate::controller::ownership::lease_loan::lend_lease;
 use crate::limits::{
     ARCHIVE_END_LISTING_PAUSE, ARCHIVE_END_POLL, STOP_CATCH_UP_MAX, TRANSFER_DEADLINE,
     TRANSFER_RETRY_PAUSE,
 };
-use crate::raft::{Raft, StateMachine, choose_successor, follows_another, hand_over, hand_over_to};
+use crate::raft::{
+    HandsOver as _, Raft, StateMachine, choose_successor, follows_another, hand_over, hand_over_to,
+};
 use crate::state::State;
 
 /// A stop that ended before the archive had every acknowledged change.
@@ -129,11 +130,7 @@ impl Controller {
     /// Hands leadership over, if this controller has it, with its lease of the bucket.
     pub(super) async fn hand_over(&self) {
         let Some(successor) = choose_successor(&self.raft) else { return };
-        if let (Ok(term), Some(peers)) = (self.control.term(), &self.control.peers)
-            && lend_lease(&self.raft, peers, &term.gate, successor).await.is_some()
-        {
-            tracing::debug!(successor, "lent the lease of the object store");
-        }
+        self.control.prepare_hand_over(successor).await;
         hand_over_to(&self.raft, successor).await;
     }
 

@@ -32,7 +32,8 @@ pub(crate) async fn start_raft(
     random: &Random,
 ) -> Result<Raft, StartError> {
     let config = raft_config(identity.cluster, options)?;
-    let network = ControllerNetwork::new(options.peers.clone(), options.voters.clone());
+    let network =
+        ControllerNetwork::new(options.peers.clone(), options.voters.clone(), store.notices());
     let start = Raft::new(identity.node, config, network, store, state_machine);
     with_seed(random, start).await.map_err(failed)
 }

@@ -51,7 +51,7 @@ use crate::raft::raft_server::RunningRaft;
 use crate::raft::state_machine_store::AboveLevelMax;
 use crate::raft::{
     LoanReceiver, LogStore, MemberAddress, QuorumService, Raft, RaftProgress, RaftServer,
-    StateMachine, StateMachineStore,
+    SnapshotReceiver, StateMachine, StateMachineStore,
 };
 use crate::raft_log::{LogWriter, RaftLog};
 
@@ -251,9 +251,8 @@ impl Controller {
     }
 
     async fn raft_failed(&self) -> String {
-        // Closed when Raft ends. The channel with its reason changes with every heartbeat.
-        let mut until_end = self.raft.server_metrics();
-        while until_end.changed().await.is_ok() {}
+        // The role follows the end of Raft. Raft's own channels change with every append, and would wake this thread.
+        drop(self.tasks.role().wait_for(|role| matches!(role, ControllerRole::Stopping)).await);
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "Raft has shut down".to_owned(),
@@ -378,6 +377,7 @@ impl OpenedController {
         let OpenedFiles { snapshots, receiver, newest, checkpoint, last_claim, .. } = files;
         let machine = StateMachine::new(state, position);
         let store = LogStore::new(log.clone(), identity).with_bucket(bucket_log.clone(), &machine);
+        let notices = store.notices();
         let filled = log.segments_filled();
         let state_machine = StateMachineStore::new(
             machine.clone(),
@@ -397,26 +397,25 @@ impl OpenedController {
         };
         // Until it has caught up.
         raft.runtime_config().elect(last >= height);
-        let quorum = QuorumService::new(raft.clone(), vital.clone(), clock.clone());
         let loans = LoanReceiver::new(clock.clone(), log.clone());
-        options.raft_server.run(RunningRaft {
-            introduction,
-            raft: raft.clone(),
-            machine: machine.clone(),
-            log: log.clone(),
-            snapshots: receiver,
-            quorum: quorum.clone(),
-            loans: loans.clone(),
-            height,
-        });
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
-        let bucket = BucketControl::new(directory.clone(), last.0, last_claim);
-        let archive = ArchiveControl::new(bucket_log);
-        let parts =
-            ControllerParts { raft, machine, log, clock, metrics, vital, archive, bucket, loans };
+        let parts = ControllerParts {
+            raft,
+            machine,
+            log,
+            clock,
+            metrics,
+            vital,
+            archive: ArchiveControl::new(bucket_log),
+            bucket: BucketControl::new(directory.clone(), last.0, last_claim),
+            loans,
+            notices,
+        };
+        let quorum = serve_others(&options.raft_server, &parts, introduction, receiver, height);
         let tasks = ControllerTasks::start(&parts, &options, introduction, (snapshots, filled));
         let control = Arc::new(LocalControlPlane::new(&parts, tasks.role(), options.peers.clone()));
+        quorum.hand_over_with(Arc::<LocalControlPlane>::downgrade(&control));
         let ControllerParts { raft, machine, log, vital, .. } = parts;
 
         let controller = Controller {
@@ -439,6 +438,30 @@ impl OpenedController {
         }
         Ok(controller)
     }
+}
+
+/// Answers the other controllers from now on. Returns the service for questions and orders about members.
+fn serve_others(
+    server: &RaftServer,
+    parts: &ControllerParts,
+    introduction: Introduction,
+    snapshots: SnapshotReceiver,
+    height: AppliedIndex,
+) -> QuorumService {
+    let ControllerParts { raft, machine, log, clock, vital, loans, .. } = parts.clone();
+    let quorum = QuorumService::new(raft.clone(), vital, clock);
+    let running = RunningRaft {
+        introduction,
+        raft,
+        machine,
+        log,
+        snapshots,
+        quorum: quorum.clone(),
+        loans,
+        height,
+    };
+    server.run(running);
+    quorum
 }
 
 /// Checks that this node knows the cluster's feature level, and the one that the cluster shall get.

@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_api::{AppliedCommand, CallError, Retriable};
 use ottla_env::disk::{MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Clock, Random, VitalTasks, net};
 use ottla_format::command::CommandBody;
+use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_model::{AppliedIndex, BrokerId, HostPort, TimestampMs};
 use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
 use ottla_telemetry::Metrics;
@@ -21,6 +23,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::harness::copy_tree;
+use super::zone_links::ZoneLinks;
 use crate::controller::{
     Controller, ControllerOptions, IncompleteArchive, OpenedController, StartError,
 };
@@ -34,6 +37,7 @@ pub(super) const START: i64 = 1_700_000_000_000;
 /// A controller and the listener for the others.
 pub(super) struct ClusterMember {
     pub controller: Controller,
+    pub metrics: Arc<Metrics>,
     stop: oneshot::Sender<()>,
     serving: JoinHandle<()>,
 }
@@ -76,6 +80,10 @@ pub(super) struct TestCluster {
     pub height: AppliedIndex,
     /// Whether those who start now give up the entries up to the height.
     pub gives_up: bool,
+    /// The ways between the nodes, for a test that has zones.
+    pub links: Option<ZoneLinks>,
+    /// The nodes that introduce themselves as release 0.4.0.
+    pub of_last_release: Vec<i32>,
 }
 
 pub(super) fn address(node: i32) -> SocketAddr {
@@ -97,7 +105,13 @@ impl TestCluster {
             next_seed: AtomicU64::new(1),
             height: AppliedIndex(0),
             gives_up: false,
+            links: None,
+            of_last_release: Vec::new(),
         }
+    }
+
+    fn known_level(&self, node: i32) -> FeatureLevel {
+        if self.of_last_release.contains(&node) { FeatureLevel(15) } else { NEWEST }
     }
 
     fn host_port(&self, node: i32) -> HostPort {
@@ -106,7 +120,8 @@ impl TestCluster {
 
     /// Starts one controller. The first start returns when enough others have started.
     pub async fn start(&self, node: i32) -> Result<ClusterMember, StartError> {
-        let (local, metrics) = (LocalNode::new(BrokerId(node), None), Metrics::new());
+        let local = LocalNode::new(BrokerId(node), None).with_feature_level(self.known_level(node));
+        let metrics = Metrics::new();
         let seed = self.next_seed.fetch_add(1, Ordering::Relaxed);
         let (tasks, random) = (VitalTasks::default(), Random::seeded(seed));
         let peers = Peers::new(local.clone(), metrics.clone(), tasks.clone(), random.clone());
@@ -119,22 +134,33 @@ impl TestCluster {
         (self.options)(&mut options);
 
         let services = Services::default();
-        services.offer_raft(Arc::new(options.raft_server.clone()));
-        let server = RpcServer { local: local.clone(), services, metrics: metrics.clone(), tasks };
+        match &self.links {
+            Some(links) => services.offer_raft(links.before(node, options.raft_server.clone())),
+            None => services.offer_raft(Arc::new(options.raft_server.clone())),
+        }
+        let server = RpcServer {
+            local: local.clone(),
+            services: services.clone(),
+            metrics: metrics.clone(),
+            tasks,
+        };
         let (stop, stopped) = oneshot::channel();
         let port = self.host_port(node).port;
         let listener = net::listen((Ipv4Addr::LOCALHOST, port).into()).unwrap();
         let serving = tokio::spawn(server.serve(listener, async {
             let _: Result<(), _> = stopped.await;
         }));
-        let mut opened = OpenedController::open(options, &random, metrics).await?;
+        let mut opened = OpenedController::open(options, &random, metrics.clone()).await?;
         match self.gives_up {
             true => opened.begin_after_loss().await?,
             false => opened.set_height(self.height),
         }
         local.join(opened.cluster_id()).unwrap();
         let controller = opened.start(self.clocks[&node].clone()).await?;
-        Ok(ClusterMember { controller, stop, serving })
+        if let Some(links) = &self.links {
+            services.offer_control(links.before(node, ControlPlaneService(controller.api())));
+        }
+        Ok(ClusterMember { controller, metrics, stop, serving })
     }
 
     /// Starts all controllers at once.

@@ -36,7 +36,7 @@ async fn ask(members: &BTreeMap<i32, ClusterMember>, request: QuorumRequest) -> 
     }
 }
 
-async fn status(members: &BTreeMap<i32, ClusterMember>) -> QuorumStatus {
+pub(super) async fn status(members: &BTreeMap<i32, ClusterMember>) -> QuorumStatus {
     loop {
         for member in members.values() {
             match member.controller.api().quorum().await {

@@ -4,13 +4,16 @@
 //! request   vote, option log id (the entry before), option log id (committed),
 //!           varint count, count × (u32 length, entry)
 //! reply     u8 kind: 0 success · 2 conflict · 3 higher vote, vote
+//! stream    u8 kind: 0 a request · 1 a notice, log id, varint lease (ms)
 //! vote      varint term, varint node, u8 committed
 //! ```
 
+use std::time::Duration;
+
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
-use openraft::type_config::alias::VoteOf;
+use openraft::type_config::alias::{LogIdOf, VoteOf};
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_varint};
-use ottla_format::raft_entry::Entry;
+use ottla_format::raft_entry::{Entry, LogId};
 
 use super::{MessageBody, put_log_id, put_vote, read_log_id, read_vote};
 use crate::raft::types::{TypeConfig, log_entry, raft_entry};
@@ -59,6 +62,80 @@ impl MessageBody for AppendEntriesRequest<TypeConfig> {
     }
 }
 
+/// The first message of a stream of appends. It has only the addressee.
+#[derive(Clone, Copy, Debug)]
+pub struct AppendsOpening;
+
+impl MessageBody for AppendsOpening {
+    fn encode(&self, _out: &mut Vec<u8>) {}
+
+    fn decode(_reader: &mut ByteReader<'_>) -> Result<Self> {
+        Ok(Self)
+    }
+}
+
+/// The leader has synced its log up to an entry of its own term, and is a majority together with the addressee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SyncNotice {
+    /// That entry.
+    pub synced: LogId,
+    /// The rest of the leader's lease of the bucket.
+    pub lease: Duration,
+}
+
+/// A later message of a stream of appends.
+#[derive(Clone, Debug)]
+pub enum StreamedAppend {
+    /// It gets an [`AppendReply`].
+    Request(AppendEntriesRequest<TypeConfig>),
+    /// It gets no reply.
+    Notice(SyncNotice),
+}
+
+impl MessageBody for StreamedAppend {
+    fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Request(request) => {
+                out.push(0);
+                request.encode(out);
+            }
+            Self::Notice(SyncNotice { synced, lease }) => {
+                out.push(1);
+                synced.encode(out);
+                put_varint(out, u64::try_from(lease.as_millis()).unwrap_or(u64::MAX));
+            }
+        }
+    }
+
+    fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
+        match reader.u8("kind of a streamed append")? {
+            0 => AppendEntriesRequest::decode(reader).map(Self::Request),
+            1 => Ok(Self::Notice(SyncNotice {
+                synced: LogId::decode(reader)?,
+                lease: Duration::from_millis(reader.varint("lease")?),
+            })),
+            kind => Err(DecodeError::Unknown { what: "streamed append", value: kind.into() }),
+        }
+    }
+}
+
+/// The entries of a request, by the ids at its ends.
+#[derive(Clone, Copy, Debug)]
+pub struct AppendRange {
+    /// The entry before them.
+    pub before: Option<LogIdOf<TypeConfig>>,
+    /// The last of them, or else the entry before.
+    pub last: Option<LogIdOf<TypeConfig>>,
+}
+
+impl AppendRange {
+    /// The range of a request.
+    pub fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let before = request.prev_log_id;
+        Self { before, last: request.entries.last().map(|entry| entry.log_id).or(before) }
+    }
+}
+
 /// A follower's answer. It names no entry: the request has them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendReply {
@@ -73,14 +150,10 @@ pub enum AppendReply {
 impl AppendReply {
     /// What openraft makes of this answer to a request. `None` for a conflict at the start of the log, which
     /// cannot be.
-    pub fn result(
-        self,
-        request: &AppendEntriesRequest<TypeConfig>,
-    ) -> Option<AppendResult<TypeConfig>> {
-        let before = request.prev_log_id;
+    pub fn result(self, request: AppendRange) -> Option<AppendResult<TypeConfig>> {
         Some(match self {
-            Self::Success => Ok(request.entries.last().map(|entry| entry.log_id).or(before)),
-            Self::Conflict => Err(AppendError::Conflict { log_id: before?, hint: None }),
+            Self::Success => Ok(request.last),
+            Self::Conflict => Err(AppendError::Conflict { log_id: request.before?, hint: None }),
             Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
         })
     }

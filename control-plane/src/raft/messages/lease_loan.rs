@@ -2,13 +2,15 @@
 //!
 //! ```text
 //! request   u8 step: 0 prepare · 1 grant, varint stamp, varint term, varint node, u64 holder, varint lease (ms),
-//!           flag, then varint archive lag (ms)
+//!           flag, then varint archive lag (ms); to a node that knows feature level 16, optionally:
+//!           varint line, varint first index of the archive's last piece
 //! reply     flag, then varint stamp
 //! ```
 
 use std::time::Duration;
 
 use ottla_format::codec::{ByteReader, Result, put_flag, put_varint};
+use ottla_model::ArchiveLine;
 
 use super::MessageBody;
 
@@ -34,6 +36,17 @@ pub struct LeaseGrant {
     pub left: Duration,
     /// The lag of the archive at the same time.
     pub archive_lag: Option<Duration>,
+    /// The last piece of the archive that the leader knows.
+    pub last_piece: Option<PiecePlace>,
+}
+
+/// The place of a piece in the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PiecePlace {
+    /// Its line.
+    pub line: ArchiveLine,
+    /// The index of its first entry.
+    pub first: u64,
 }
 
 /// The name of the time that the successor has noted. `None`: it takes no loan.
@@ -50,6 +63,10 @@ impl MessageBody for LoanStep {
         out.extend_from_slice(&grant.holder.to_le_bytes());
         put_varint(out, grant.left.as_millis() as u64);
         put_option(out, grant.archive_lag.map(|lag| lag.as_millis() as u64));
+        if let Some(PiecePlace { line, first }) = grant.last_piece {
+            put_varint(out, line.0.into());
+            put_varint(out, first);
+        }
     }
 
     fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
@@ -62,6 +79,7 @@ impl MessageBody for LoanStep {
             holder: reader.u64("holder")?,
             left: Duration::from_millis(reader.varint("lease")?),
             archive_lag: read_option(reader, "archive lag")?.map(Duration::from_millis),
+            last_piece: (reader.remaining() > 0).then(|| read_place(reader)).transpose()?,
         }))
     }
 }
@@ -74,6 +92,11 @@ impl MessageBody for LoanStamp {
     fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
         read_option(reader, "stamp").map(Self)
     }
+}
+
+fn read_place(reader: &mut ByteReader<'_>) -> Result<PiecePlace> {
+    let line = ArchiveLine(reader.narrow("line")?);
+    Ok(PiecePlace { line, first: reader.varint("first entry")? })
 }
 
 fn put_option(out: &mut Vec<u8>, number: Option<u64>) {

@@ -9,10 +9,10 @@ use ottla_format::command::{Command, CommandBody};
 use ottla_format::raft_entry::{Entry, EntryContent, Membership};
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, TimestampMs};
 
-use super::append::AppendReply;
+use super::append::{AppendRange, AppendReply, StreamedAppend, SyncNotice};
 use super::election::{Candidacy, TransferAccepted};
 use super::introduction::{Introduction, IntroductionRequest};
-use super::lease_loan::{LeaseGrant, LoanStamp, LoanStep};
+use super::lease_loan::{LeaseGrant, LoanStamp, LoanStep, PiecePlace};
 use super::quorum::{QuorumReply, QuorumRequest};
 use super::snapshot::{SnapshotChunk, SnapshotProgress};
 use super::*;
@@ -112,12 +112,15 @@ fn every_message_of_a_loan_is_read_whole_or_not_at_all() {
         stamp: 300,
         leader: (4, 900),
         holder: u64::MAX,
+        last_piece: None,
         left,
         archive_lag: Some(left),
     };
     check(LoanStep::Prepare);
     check(LoanStep::Grant(grant));
     check(LoanStep::Grant(LeaseGrant { archive_lag: None, ..grant }));
+    let last_piece = Some(PiecePlace { line: ottla_model::ArchiveLine(2), first: 70_000 });
+    check(LoanStep::Grant(LeaseGrant { last_piece, ..grant }));
     check(LoanStamp(None));
     check(LoanStamp(Some(300)));
 }
@@ -136,12 +139,15 @@ fn entries_that_leave_a_gap_are_refused() {
 fn a_reply_is_about_the_entries_of_its_request() {
     let before = raft_log_id(id(7));
     let heartbeat = AppendEntriesRequest { entries: Vec::new(), ..append(8) };
-    assert_eq!(AppendReply::Success.result(&append(8)), Some(Ok(Some(raft_log_id(id(10))))));
-    assert_eq!(AppendReply::Success.result(&heartbeat), Some(Ok(Some(before))));
+    assert_eq!(
+        AppendReply::Success.result(AppendRange::of(&append(8))),
+        Some(Ok(Some(raft_log_id(id(10)))))
+    );
+    assert_eq!(AppendReply::Success.result(AppendRange::of(&heartbeat)), Some(Ok(Some(before))));
     let conflict = AppendError::Conflict { log_id: before, hint: None };
-    assert_eq!(AppendReply::Conflict.result(&append(8)), Some(Err(conflict)));
+    assert_eq!(AppendReply::Conflict.result(AppendRange::of(&append(8))), Some(Err(conflict)));
     let first = AppendEntriesRequest { prev_log_id: None, ..append(0) };
-    assert_eq!(AppendReply::Conflict.result(&first), None);
+    assert_eq!(AppendReply::Conflict.result(AppendRange::of(&first)), None);
 }
 
 #[test]
@@ -154,4 +160,11 @@ fn only_the_followers_of_the_leader_that_handed_over_vote_at_once() {
     assert_eq!(authority(&handed, 3), Some(vote_of(3, 900, true)));
     assert_eq!(authority(&handed, 4), None, "a later leader");
     assert_eq!(authority(&Candidacy { is_handed_over: false, ..handed }, 3), None);
+}
+
+#[test]
+fn the_messages_of_a_stream_of_appends() {
+    check(StreamedAppend::Request(append(8)));
+    let lease = std::time::Duration::from_millis(4_500);
+    check(StreamedAppend::Notice(SyncNotice { synced: id(10), lease }));
 }

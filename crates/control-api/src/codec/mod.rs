@@ -7,6 +7,7 @@
 //! propose    a command as in the Raft log, with the sender's clock as its time    → AppliedCommand
 //! query      Query                                                                → QueryResult
 //! watch      WatchStart, then any number of InterestChange      → WatchEvent, one message for each
+//! early      BrokerId                                           → EarlyReply, one message for each
 //!
 //! result     0 · the message of a result above, or 1 · the message of a CallError
 //! ```
@@ -22,10 +23,11 @@ mod tests;
 use bytes::Bytes;
 use ottla_format::codec::{ByteReader, DecodeError};
 use ottla_format::wire_value::WireValue;
+use ottla_model::BrokerId;
 
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, WatchStart};
-use crate::{AppliedCommand, CallError, Query, QueryResult};
+use crate::{AppliedCommand, CallError, EarlyReply, Query, QueryResult};
 
 /// The version of all messages.
 const VERSION: u8 = 1;
@@ -111,6 +113,14 @@ impl TransportMessage for InterestChange {
 
 impl TransportMessage for WatchEvent {
     const NAME: &'static str = "watch event";
+}
+
+impl TransportMessage for BrokerId {
+    const NAME: &'static str = "broker id";
+}
+
+impl TransportMessage for EarlyReply {
+    const NAME: &'static str = "early reply";
 }
 
 impl TransportMessage for CallError {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use ottla_env::{Random, VitalTasks};
+use ottla_env::{Clock, Random, VitalTasks};
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::HostPort;
 use ottla_rpc::{MESSAGE_BYTES_MAX, Method, Peers};
@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use super::controllers::KnownControllers;
 use super::delay::SenderClock;
+use super::early_replies::EarlyReplyReader;
 use super::failed_controllers::FailedControllers;
 use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
@@ -29,7 +30,9 @@ use super::sent_batches::SentBatches;
 use super::watch::{LocalWatch, RemoteWatch};
 use crate::codec::{TransportMessage, decode_result};
 use crate::watch::{Watch, WatchStart};
-use crate::{AppliedCommand, BackOff, CallError, CallFuture, ControlPlane, Query, QueryResult};
+use crate::{
+    AppliedCommand, BackOff, CallError, CallFuture, CommandKey, ControlPlane, Query, QueryResult,
+};
 
 /// The controller in this process.
 #[derive(Clone)]
@@ -64,6 +67,7 @@ pub struct ClusterControlPlane {
     room: Arc<Semaphore>,
     clock: SenderClock,
     sent: SentBatches,
+    early: Option<EarlyReplyReader>,
 }
 
 /// The stream of commands to a controller.
@@ -89,7 +93,14 @@ impl ClusterControlPlane {
             room,
             clock: SenderClock::start(),
             sent: SentBatches::default(),
+            early: None,
         }
+    }
+
+    /// The same for a broker, which also takes [early replies](crate::EarlyReply). `clock` is its wall clock.
+    #[must_use]
+    pub fn with_early_replies(self, clock: Clock) -> Self {
+        Self { early: Some(EarlyReplyReader::new(self.clients.clone(), clock)), ..self }
     }
 
     /// The controller that is taken for the leader.
@@ -232,15 +243,23 @@ impl ControlPlane for ClusterControlPlane {
         if let CommandBody::CommitInline(flush) = command.content() {
             self.sent.add(flush);
         }
+        let early = self.early.as_ref().zip(CommandKey::of(&command));
+        let early = early.and_then(|(reader, key)| reader.await_reply(key));
         let controller = match self.leader.present() {
             ControllerRoute::Local => return self.propose_local(command),
             ControllerRoute::Remote(controller) => controller,
         };
         let handed_over = self.propose_remote(controller, command);
         Box::pin(async move {
-            handed_over?.await.unwrap_or_else(|_| {
-                Err(CallError::OutcomeUnknown("the stream of commands was dropped".to_owned()))
-            })
+            let of_leader = handed_over?;
+            let of_follower = async { early?.received().await };
+            tokio::select! {
+                biased;
+                reply = of_leader => reply.unwrap_or_else(|_| {
+                    Err(CallError::OutcomeUnknown("the stream of commands was dropped".to_owned()))
+                }),
+                Some(applied) = of_follower => Ok(applied),
+            }
         })
     }
 

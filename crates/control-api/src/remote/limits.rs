@@ -75,3 +75,6 @@ pub const SENT_BYTES_MAX: usize = 8 << 20;
 
 /// The number of those flushes. A watch is a few behind.
 pub const SENT_FLUSHES_MAX: usize = 256;
+
+/// The pause before a broker looks again for a controller with early replies.
+pub const EARLY_REPLIES_RETRY: Duration = Duration::from_secs(1);

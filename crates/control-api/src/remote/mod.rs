@@ -14,6 +14,9 @@
 //! are [`CallError::Unavailable`]. Both are replied to in order, after the client has turned to the next
 //! controller, so repeated commands meet the new leader in order too.
 //!
+//! An inline flush or a change of deliveries can get its reply from the controller in the broker's zone first
+//! (`early_replies`). Such a reply can pass those to earlier commands.
+//!
 //! The leader refuses a command that was delayed on its way with [`CallError::Late`] (`delay`).
 //!
 //! Commands that wait and that are in flight have a common bound in bytes and in number. Beyond it, a command is
@@ -38,6 +41,7 @@
 mod client;
 mod controllers;
 mod delay;
+mod early_replies;
 mod failed_controllers;
 mod lag;
 mod leader;

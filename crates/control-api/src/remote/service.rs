@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use ottla_format::command::Command;
 use ottla_format::feature_level::LONG_INLINE_FROM;
+use ottla_model::BrokerId;
 use ottla_rpc::{ControlService, MessageStream, PeerNode, ReplyStream, RpcError};
 
 use super::delay::DelayMeter;
@@ -60,6 +61,19 @@ impl ControlService for ControlPlaneService {
             None => event,
         });
         Ok(events.flat_map(|event| stream::iter(pieces(&event)).map(Ok)).boxed())
+    }
+
+    async fn early_replies(
+        &self,
+        _: &PeerNode,
+        request: Bytes,
+        until_end: MessageStream,
+    ) -> Result<ReplyStream, RpcError> {
+        let broker =
+            BrokerId::decode(&request).map_err(|error| RpcError::Refused(error.to_string()))?;
+        let replies = self.0.early_replies(broker).unwrap_or_else(|| stream::pending().boxed());
+        let replies = replies.take_until(until_end.into_future());
+        Ok(replies.map(|reply| Ok(reply.encode().into())).boxed())
     }
 }
 

@@ -293,7 +293,7 @@ impl Node {
         match (self.controller, archive_deadline) {
             (Some(controller), Some(deadline)) => {
                 let leader = self.rpc.control_plane(Some(controller.api()), &self.random);
-                archived = controller.stop_archived(&*leader, deadline).await;
+                archived = controller.stop_archived(&leader, deadline).await;
             }
             (Some(controller), None) => controller.stop().await,
             (None, _) => {}

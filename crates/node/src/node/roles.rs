@@ -74,6 +74,8 @@ impl Node {
     ) -> Result<(), NodeStartError> {
         let local = controller.as_ref().map(|(controller, ..)| controller.api());
         let control = self.rpc.control_plane(local, &context.random);
+        let control: Arc<dyn ControlPlane> =
+            Arc::new(control.with_early_replies(context.clock.clone()));
         let patient = context.patient(&store);
         if let Some((controller, checks, _)) = &mut controller {
             checks
@@ -116,7 +118,8 @@ impl Node {
         let (mut owned, controller, disk) =
             Box::pin(start_owner(context, &self.rpc, &store, turn)).await?;
         self.rpc.services.offer_control(context.options.security.control_service(controller.api()));
-        let control = self.rpc.control_plane(Some(controller.api()), &context.random);
+        let control: Arc<dyn ControlPlane> =
+            Arc::new(self.rpc.control_plane(Some(controller.api()), &context.random));
         let parts = Some((&controller, disk));
         let own = self.start_checks(context, parts, (&store, &control), StoreProperties::default());
         let control = wrap_control(control);

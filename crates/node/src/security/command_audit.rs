@@ -44,6 +44,15 @@ impl ControlService for AuditedControl {
     ) -> Result<ReplyStream, RpcError> {
         self.0.watch(peer, request, changes).await
     }
+
+    async fn early_replies(
+        &self,
+        peer: &PeerNode,
+        request: Bytes,
+        until_end: MessageStream,
+    ) -> Result<ReplyStream, RpcError> {
+        self.0.early_replies(peer, request, until_end).await
+    }
 }
 
 /// The control plane for one operator.

@@ -13,6 +13,9 @@ group! {
         /// Round-trip time of calls to other nodes, by method.
         call_seconds: HistogramVec<1> = "ottla_rpc_call_seconds", labels ["method"],
             buckets buckets::STAGE_SECONDS;
+        /// Inline flushes and changes of share groups that the controller in this broker's zone has answered before the
+        /// leader.
+        early_replies: Counter = "ottla_rpc_early_replies_total";
         /// Bytes received from other nodes, including protocol overhead.
         received_bytes: Counter = "ottla_rpc_received_bytes_total";
         /// Bytes sent to other nodes, including protocol overhead.

@@ -8,6 +8,7 @@
 //! The task only reads files of this node. While the store is away the entries stay on disk; when the log is
 //! purged meanwhile, the archive continues from the newest snapshot.
 
+mod lent_piece;
 mod snapshots;
 
 use std::io;
@@ -37,6 +38,7 @@ use crate::limits::{
     ARCHIVE_BEHIND_REPORTED, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX, ARCHIVE_RETRY_MIN,
     CALL_DEADLINE,
 };
+use crate::raft::messages::lease_loan::PiecePlace;
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::{RaftLog, replay_weight};
 
@@ -52,6 +54,7 @@ pub(crate) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended
     while Archiver::new(parts, gate, options.clone()).run(&mut ended).await.is_continue() {}
     parts.archive.state.send_replace(None);
     parts.archive.complete.send_replace(None);
+    parts.archive.last_piece.send_replace(None);
     parts.archive.is_behind.send_replace(false);
     parts.metrics.archive.behind_seconds.set(0);
     parts.metrics.faults.end(FaultKind::ArchiveBehind);
@@ -73,6 +76,8 @@ struct Archiver {
     renewed: watch::Sender<Option<TimestampMs>>,
     /// The log is shipped up to here, even if it has only ticks: the last piece is never deleted.
     forced: watch::Sender<AppliedIndex>,
+    /// It has found the piece that the leader before has named, and continues there without a listing.
+    has_lent_piece: watch::Sender<bool>,
 }
 
 impl Archiver {
@@ -83,6 +88,7 @@ impl Archiver {
         let writer = LineWriter { store: options.store.clone(), cluster, line };
         control.state.send_replace(None);
         control.complete.send_replace(None);
+        control.last_piece.send_replace(None);
         control.failure.send_replace(None);
         control.start.send_replace(AppliedIndex(0));
         let (renewed, forced) = Default::default();
@@ -98,6 +104,7 @@ impl Archiver {
             gate: gate.clone(),
             renewed,
             forced,
+            has_lent_piece: watch::Sender::new(false),
         }
     }
 
@@ -114,6 +121,7 @@ impl Archiver {
                 None => return ControlFlow::Continue(()),
             },
             error = self.ship_snapshots(&tail) => Some(error),
+            error = self.list_behind_lent_piece(&tail) => Some(error),
         };
         if let Some(error) = continued {
             self.control.diverge(&self.metrics, &error);
@@ -242,7 +250,10 @@ impl Archiver {
         loop {
             let first = match *next {
                 Some(next) => next,
-                None => *next.insert(self.find_end(tail).await?),
+                None => match self.end_of_lent_piece().await? {
+                    Some(end) => *next.insert(end),
+                    None => *next.insert(self.find_end(tail).await?),
+                },
             };
             self.control.note_reached(AppliedIndex(first.saturating_sub(1)));
             if first > last {
@@ -256,7 +267,9 @@ impl Archiver {
             }
             let entries: Vec<Entry> = entries.iter().map(|entry| entry.entry.clone()).collect();
             let bytes: u64 = entries.iter().map(replay_weight).sum();
-            self.until_proven().await?;
+            if !self.may_write_under_loan() {
+                self.until_proven().await?;
+            }
             let piece = self.writer.write_piece(first, entries).await?;
             self.check_own(&piece).await?;
             *next = Some(piece.end());
@@ -266,8 +279,8 @@ impl Archiver {
         }
     }
 
-    /// The first entry that the archive lacks.
-    async fn find_end(&self, tail: &Mutex<LogTail>) -> Result<u64, ArchiveError> {
+    /// Lists the archive, and notes its start, its tail and its age.
+    async fn list(&self, tail: &Mutex<LogTail>) -> Result<ArchiveListing, ArchiveError> {
         let LineWriter { store, cluster, line } = &self.writer;
         let listing = ArchiveListing::read(&**store, *cluster).await?;
         if listing.newest_line() > Some(*line) {
@@ -279,6 +292,13 @@ impl Archiver {
         let (now, wall) = self.machine.with(|state| (state.time(), state.append_time()));
         let age_ms = listing.renewed(*line).map_or(0, |at| wall.0.saturating_sub(at.0).max(0));
         self.renewed.send_replace(Some(TimestampMs(now.0.saturating_sub(age_ms))));
+        Ok(listing)
+    }
+
+    /// The first entry that the archive lacks.
+    async fn find_end(&self, tail: &Mutex<LogTail>) -> Result<u64, ArchiveError> {
+        let listing = self.list(tail).await?;
+        let line = &self.writer.line;
         let Some(first) = listing.last_piece(*line) else {
             // Only the first line begins with the first entry.
             if *line == ArchiveLine(0) {
@@ -304,7 +324,8 @@ impl Archiver {
         Ok(piece.end())
     }
 
-    /// Checks that a piece of this line has entries of this node's log, which has all that were committed.
+    /// Checks that a piece of this line has entries of this node's log, which has all that were committed. It is then
+    /// the last one that this leader knows.
     async fn check_own(&self, piece: &ArchivePiece) -> Result<(), ArchiveError> {
         let LineWriter { cluster, line, .. } = self.writer;
         let key = keys::archived_log(cluster, line, piece.first);
@@ -318,6 +339,7 @@ impl Archiver {
             None => self.log.ends().0.is_some_and(|purged| index <= purged.index),
         };
         if is_own {
+            self.control.last_piece.send_replace(Some(PiecePlace { line, first: piece.first }));
             return Ok(());
         }
         // A node that does not lead any more lacks what the next leader has archived.

@@ -30,6 +30,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         defect: Some((RuleDefect::InlineSequenceNotChecked, "I-ORDER")),
     },
     Scenario {
+        name: "early_replies",
+        layout: in_three_zones,
+        run: World::lose_leaders_behind_early_replies,
+        defect: None,
+    },
+    Scenario {
         name: "inline_under_power_loss",
         layout: mixed_sizes,
         run: World::lose_power_with_inline_records,
@@ -65,6 +71,13 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 fn mixed_sizes() -> Layout {
     let mut layout = small_cluster(3, ClientSet::Producers);
     layout.clients[0].has_large_batches = true;
+    layout
+}
+
+/// A broker and its producers in each zone.
+fn in_three_zones() -> Layout {
+    let mut layout = Layout::cluster_of((3, 0), 3, 3);
+    layout.clients.iter_mut().for_each(|clients| clients.set = ClientSet::Producers);
     layout
 }
 
@@ -131,6 +144,20 @@ impl World {
             if refused(self) > before {
                 return Err("I-ORDER: a batch is refused while nothing fails".to_owned());
             }
+        }
+        self.end_with_move()
+    }
+
+    /// I-ACK: brokers take the replies of their zones' followers, and leaders lose their power just afterwards.
+    fn lose_leaders_behind_early_replies(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let early = |world: &Self| world.total(|all| all.rpc.early_replies.get());
+        for _ in 0..3 {
+            self.until_inline()?;
+            let before = early(self);
+            self.within(RETURN_MS_MAX, "no follower replies first", |world| early(world) > before)?;
+            self.kill_leader();
+            self.until_all_progress(RETURN_MS_MAX)?;
         }
         self.end_with_move()
     }

@@ -1,0 +1,67 @@
+//! A planned change of the leader, under a synchronous inline producer.
+
+use std::time::Duration;
+
+use ottla_env::delay;
+use ottla_format::command::{CommandBody, ObjectOutcome};
+use ottla_model::BrokerId;
+use tokio::time::Instant;
+
+use super::cluster::propose;
+use super::members::{order, status};
+use super::slow_store::{ArchivingCluster, set_latency};
+use super::zoned_broker::{ZonedBroker, alone, in_zones};
+use crate::archive::read_archive;
+use crate::raft::messages::quorum::QuorumRequest;
+
+const ONE_WAY: Duration = Duration::from_millis(1);
+
+/// A successor's claim and listing take longer than the archive may be behind.
+const REQUEST: Duration = Duration::from_millis(300);
+
+#[test]
+fn a_stop_or_a_transfer_declines_no_flush_and_delays_none_for_long() {
+    for (is_stop, near) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
+        alone(hand_over_under_writes(is_stop, near));
+    }
+}
+
+/// The broker is in the zone of the follower with the place `near`.
+async fn hand_over_under_writes(is_stop: bool, near: usize) {
+    let (machines, _) = in_zones(3, ONE_WAY);
+    let _entered = machines.network.enter();
+    let mut cluster = ArchivingCluster::start(&machines).await;
+    let followers = cluster.followers();
+    let mut broker = ZonedBroker::start(&cluster.members, followers[near]).await;
+    cluster.faults.values().for_each(|store| set_latency(store, REQUEST));
+    let writes = async {
+        let end = Instant::now() + Duration::from_secs(12);
+        let mut longest = Duration::ZERO;
+        while Instant::now() < end {
+            let began = Instant::now();
+            let outcome = broker.write().await;
+            assert!(matches!(outcome, ObjectOutcome::Committed(_)), "{is_stop}: {outcome:?}");
+            longest = longest.max(began.elapsed());
+            delay(10 * ONE_WAY).await;
+        }
+        longest
+    };
+    let hands_over = async {
+        delay(Duration::from_secs(3)).await;
+        if is_stop {
+            return cluster.members.remove(&cluster.leader).unwrap().stop().await;
+        }
+        let status = status(&cluster.members).await;
+        let node = Some(BrokerId(followers[0]));
+        let successor = status.members.iter().find(|one| one.node == node).unwrap();
+        order(&cluster.members, QuorumRequest::TransferLeadership(successor.raft_id)).await;
+    };
+    let (longest, ()) = tokio::join!(writes, hands_over);
+    assert!(longest < 50 * ONE_WAY, "{is_stop}, {near}: {longest:?}");
+
+    let (leader, tick) = propose(&cluster.members, CommandBody::Tick).await;
+    assert_ne!(leader, cluster.leader);
+    delay(Duration::from_secs(3)).await;
+    let archive = read_archive(&*cluster.store, cluster.cluster).await.unwrap();
+    assert!(archive.next >= tick.index.0, "the archive has no gap");
+}
