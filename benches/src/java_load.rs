@@ -5,12 +5,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use ottla_tests::cluster::Cluster;
 use ottla_tests::jvm;
 use ottla_tests::wait::within;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
-use crate::three_zones::{ThreeZones, ZoneUsage};
+use crate::three_zones::{PRODUCERS_ZONE, ThreeZones, ZoneUsage};
 
 const RECORD_BYTES: f64 = 1_000.0;
 const PARTITIONS: i32 = 6;
@@ -37,6 +38,26 @@ pub struct JavaFigures {
     pub usage: ZoneUsage,
 }
 
+/// The counters of Ottla that explain a long wait for an acknowledgement.
+struct WaitCauses {
+    slow_syncs: f64,
+    object_bytes: f64,
+}
+
+impl WaitCauses {
+    async fn of(servers: &mut ThreeZones) -> Result<Self> {
+        let mut causes = Self { slow_syncs: 0.0, object_bytes: 0.0 };
+        for node in servers.cluster().into_iter().flat_map(Cluster::nodes) {
+            let metrics = node.scrape().await?;
+            let syncs = |bound| metrics.sum("ottla_raft_fsync_seconds_bucket", &[("le", bound)]);
+            causes.slow_syncs += syncs("+Inf") - syncs("0.05");
+            causes.object_bytes +=
+                metrics.sum("ottla_produce_route_bytes_total", &[("route", "object")]);
+        }
+        Ok(causes)
+    }
+}
+
 impl JavaLoad {
     pub fn start() -> Result<Self> {
         let mut command = jvm::command("java/jars")?;
@@ -58,10 +79,14 @@ impl JavaLoad {
         let topic = servers.create("offered", PARTITIONS).await?;
         let rate = offered * 1e6 / RECORD_BYTES;
         let seconds = (RECORDS_MIN / rate).max(SECONDS_MIN).ceil();
-        let line = format!("{} {topic} {rate} {seconds} {settings}\n", servers.bootstrap());
+        let line = format!(
+            "{} {topic} {rate} {seconds} {settings}\n",
+            servers.bootstrap_from(PRODUCERS_ZONE)
+        );
         self.input.write_all(line.as_bytes()).await?;
         self.next_line().await?;
         let meter = servers.meter().await?;
+        let before = WaitCauses::of(servers).await?;
         let printed = self.next_line().await?;
         let figures: Result<Vec<f64>, _> = printed.split(' ').map(str::parse).collect();
         let Ok(&[records, p50_ms, p99_ms]) = figures.as_deref() else {
@@ -69,6 +94,12 @@ impl JavaLoad {
         };
         let bytes = records * RECORD_BYTES;
         let usage = servers.usage_since(&meter, bytes).await?;
+        let WaitCauses { slow_syncs, object_bytes } = WaitCauses::of(servers).await?;
+        println!(
+            "  {offered} MB/s: p99 {p99_ms:.1} ms, {} syncs of Raft logs above 50 ms, {:.1} % in objects",
+            slow_syncs - before.slow_syncs,
+            (object_bytes - before.object_bytes) * 100.0 / bytes,
+        );
         servers.delete(&topic).await?;
         Ok(JavaFigures { megabytes_per_second: bytes / 1e6 / seconds, p50_ms, p99_ms, usage })
     }

@@ -153,8 +153,13 @@ impl<'a> Stream<'a> {
 
     /// Sends everything; returns when every record has arrived.
     pub fn run(&self, bootstrap: &str) -> Result<StreamLatencies> {
+        self.run_between(bootstrap, bootstrap)
+    }
+
+    /// The same with other addresses for the consumer.
+    pub fn run_between(&self, bootstrap: &str, of_consumer: &str) -> Result<StreamLatencies> {
         let consumer: BaseConsumer = ClientConfig::new()
-            .set("bootstrap.servers", bootstrap)
+            .set("bootstrap.servers", of_consumer)
             .set("client.id", self.client_ids[1])
             .set("group.id", "latency")
             .set("enable.auto.commit", "false")

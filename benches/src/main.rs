@@ -40,7 +40,7 @@
 //! | --- | --- |
 //! | `life` | the processor time of a byte's produce, merges, read and deletion |
 //! | `offered` | throughput, latency and cost of a default and a tuned Java producer, against the offered load |
-//! | `single-records` | the latency of records of three sizes, after a pause, and during a restart |
+//! | `single-records` | the latency of records of three sizes, after a pause, with 10 ms between zones, and during a restart |
 //! | `clients` | producers of ten client libraries at full speed |
 //! | `untuned` | small records of default producers on up to 256 partitions, on both routes |
 //! | `transactions`, `wide-streams` | small transactions of 1 and 50 producers; Kafka Streams with exactly-once |

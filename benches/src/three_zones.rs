@@ -1,7 +1,8 @@
 //! Three nodes of Kafka, and a cluster of Ottla on a store as slow as a remote one, each in three zones.
 //!
 //! Kafka has three replicas and `min.insync.replicas=2`. Ottla has a controller and a broker in each zone. Nodes reach each
-//! other through forwarders in this process, which delay and count the bytes between zones. Clients have no delay.
+//! other through forwarders in this process, which delay and count the bytes between zones. Clients have the same delay at
+//! the addresses of [`ThreeZones::bootstrap_from`].
 //!
 //! All cases of an invocation share these servers, so each is warmed up once. Those that wait for their turn are idle.
 
@@ -12,13 +13,18 @@ use anyhow::{Context, Result, anyhow};
 use ottla_benches::consume::ReadLoad;
 use ottla_benches::produce::{Load, PARTITIONS};
 use ottla_env::delay;
-use ottla_tests::cluster::Cluster;
+use ottla_tests::cluster::{Cluster, FIRST_BROKER};
 use ottla_tests::fault_proxy::FaultProxy;
 use ottla_tests::kafka::Kafka;
-use ottla_tests::node_network::NodeNetwork;
+use ottla_tests::node_network::{ClientListener, NodeNetwork, ZoneDelays};
 use ottla_tests::ottla::Ottla;
+use ottla_tests::paced::Latencies;
+use ottla_tests::raw::RawClient;
 use ottla_tests::versitygw::Versitygw;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, remote_store, topic};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
@@ -29,10 +35,18 @@ pub const ZONES: [&str; 3] = ["a", "b", "c"];
 
 /// Client ids that name a producer's zone and a consumer's. Ottla's leader is in the third.
 pub const IN_TWO_ZONES: [&str; 2] = ["zone=a", "zone=b"];
+pub const IN_LEADERS_ZONE: &str = "zone=c";
 const LEADER: usize = 3;
 
 /// The time from one zone to another. The timer rounds it up to a millisecond.
-const ZONE_DELAY: Duration = Duration::from_micros(100);
+pub const ZONE_DELAY: Duration = Duration::from_micros(100);
+
+/// The zones with clients that have this delay, as places in [`ZONES`]: those of [`IN_TWO_ZONES`].
+pub const PRODUCERS_ZONE: usize = 0;
+pub const CONSUMERS_ZONE: usize = 1;
+
+/// The ids of the brokers in the second zone: Kafka's, and Ottla's.
+const SECOND_BROKERS: [i32; 2] = [2, FIRST_BROKER as i32 + 1];
 
 /// Both servers delete files and objects after this time, so that a measurement can include it.
 pub const DELETION_DELAY: Duration = Duration::from_secs(5);
@@ -59,6 +73,8 @@ pub struct ThreeZones {
     side: Side,
     nodes: ZoneNodes,
     network: NodeNetwork,
+    /// The listeners of each broker, by the zone of their clients.
+    listeners: Vec<Vec<ClientListener>>,
     /// The topics so far.
     topics: u32,
     pub scratch: Scratch,
@@ -114,12 +130,17 @@ impl Rivals {
 }
 
 impl ZoneNodes {
-    async fn start(side: Side, scratch: &Scratch, network: &mut NodeNetwork) -> Result<Self> {
+    async fn start(
+        side: Side,
+        scratch: &Scratch,
+        network: &mut NodeNetwork,
+        listeners: &[Vec<ClientListener>],
+    ) -> Result<Self> {
         let delay_ms = DELETION_DELAY.as_millis();
         if side == Side::Kafka {
             let settings = format!("log.segment.delete.delay.ms={delay_ms}\n");
             return Ok(Self::Kafka(
-                Kafka::start_cluster(scratch, ZONES.len(), network, &settings).await?,
+                Kafka::start_cluster(scratch, listeners, network, &settings).await?,
             ));
         }
         let s3 = Box::new(Versitygw::start_new(scratch).await?);
@@ -130,7 +151,15 @@ impl ZoneNodes {
             let address = network.forward_to(node.rpc_address().parse()?)?;
             Ok(node.on_s3_at(&proxy.endpoint()).reached_at(address))
         };
-        let cluster = Cluster::with_nodes(scratch, ZONES.len(), &ZONES, prepare)?;
+        let mut cluster = Cluster::with_nodes(scratch, ZONES.len(), &ZONES, prepare)?;
+        for (broker, listeners) in cluster.brokers.iter_mut().zip(listeners) {
+            let list = |entry: fn(&ClientListener) -> String| {
+                listeners.iter().map(entry).collect::<Vec<_>>().join(",")
+            };
+            broker.set_env("OTTLA__KAFKA__LISTENERS", &list(ClientListener::bound_entry));
+            let advertised = list(ClientListener::advertised_entry);
+            broker.set_env("OTTLA__KAFKA__ADVERTISED_LISTENERS", &advertised);
+        }
         Ok(Self::Ottla { cluster, s3, _proxy: proxy })
     }
 }
@@ -138,11 +167,15 @@ impl ZoneNodes {
 impl ThreeZones {
     async fn start(side: Side) -> Result<Self> {
         let scratch = Scratch::new(&format!("bench-zones-{}", side.name()))?;
-        let pairs = (0..ZONES.len()).flat_map(|from| (0..ZONES.len()).map(move |to| (from, to)));
-        let delays = pairs.filter(|(from, to)| from != to).map(|pair| (pair, ZONE_DELAY));
-        let mut network = NodeNetwork::with_delays(delays.collect());
-        let nodes = ZoneNodes::start(side, &scratch, &mut network).await?;
-        let mut servers = Self { side, nodes, network, topics: 0, scratch };
+        let mut network = NodeNetwork::with_delays(between_all_zones(ZONE_DELAY));
+        let mut listeners = Vec::new();
+        for broker in 0..ZONES.len() {
+            let zones = [PRODUCERS_ZONE, CONSUMERS_ZONE].into_iter();
+            let of_broker = zones.map(|clients| network.client_listener(clients, broker));
+            listeners.push(of_broker.collect::<Result<Vec<_>>>()?);
+        }
+        let nodes = ZoneNodes::start(side, &scratch, &mut network, &listeners).await?;
+        let mut servers = Self { side, nodes, network, listeners, topics: 0, scratch };
         servers.start_stopped_nodes().await?;
         let mut warm_up = WarmUp::default();
         while !warm_up.is_over() {
@@ -180,6 +213,36 @@ impl ThreeZones {
         Ok(cpu_seconds)
     }
 
+    /// The addresses for a client in a zone. It reaches the brokers of other zones with the delay.
+    pub fn bootstrap_from(&self, zone: usize) -> String {
+        let addresses = self.listeners.iter().map(|broker| broker[zone].advertised.to_string());
+        addresses.collect::<Vec<_>>().join(",")
+    }
+
+    /// Changes the time from one zone to another.
+    pub fn set_delay(&self, delay: Duration) {
+        self.network.set_delays(between_all_zones(delay));
+    }
+
+    /// The median time of a byte to another zone and back, in milliseconds.
+    pub async fn round_trip_ms(&mut self) -> Result<f64> {
+        let listener = self.network.client_listener(PRODUCERS_ZONE, CONSUMERS_ZONE)?;
+        let echo = TcpListener::bind(listener.bound).await?;
+        let mut near = TcpStream::connect(listener.advertised).await?;
+        let (mut far, _) = echo.accept().await?;
+        let mut latencies = Latencies::default();
+        for _ in 0..50 {
+            let begin = Instant::now();
+            near.write_u8(0).await?;
+            let byte = far.read_u8().await?;
+            far.write_u8(byte).await?;
+            near.read_u8().await?;
+            latencies.push(begin.elapsed());
+        }
+        Ok(latencies.quantile_ms(0.5))
+    }
+
+    /// Addresses without a delay.
     pub fn bootstrap(&self) -> String {
         match &self.nodes {
             ZoneNodes::Kafka(nodes) => {
@@ -203,6 +266,26 @@ impl ThreeZones {
         let name = format!("{prefix}-{}", self.topics);
         topic::create(&self.bootstrap(), &name, partitions).await?;
         Ok(name)
+    }
+
+    /// Creates a topic of one partition that clients without a zone find in the second zone. Two of three partitions have
+    /// their leader outside the zone of a producer.
+    pub async fn create_led_elsewhere(&mut self, prefix: &str) -> Result<String> {
+        loop {
+            let name = self.create(prefix, 1).await?;
+            let mut client = RawClient::connect(&self.bootstrap()).await?;
+            let wait = Wait::new("a leader of the new topic", SOON);
+            let leader = loop {
+                match topic::leader(&mut client, &name, 0).await {
+                    Ok(leader @ 0..) => break leader,
+                    _ => wait.pause().await?,
+                }
+            };
+            if SECOND_BROKERS.contains(&leader) {
+                return Ok(name);
+            }
+            topic::delete(&self.bootstrap(), &name).await?;
+        }
     }
 
     /// Deletes a topic, so that its merges do not count as the cost of later loads.
@@ -289,4 +372,9 @@ impl ThreeZones {
             dollars: now.request_dollars - since.request_dollars + crossed * BYTE_PRICE,
         })
     }
+}
+
+fn between_all_zones(delay: Duration) -> ZoneDelays {
+    let pairs = (0..ZONES.len()).flat_map(|from| (0..ZONES.len()).map(move |to| (from, to)));
+    pairs.filter(|(from, to)| from != to).map(|pair| (pair, delay)).collect()
 }

@@ -10,7 +10,7 @@ use ottla_env::delay;
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use crate::node_network::NodeNetwork;
+use crate::node_network::{ClientListener, NodeNetwork};
 use crate::process::{Process, run};
 use crate::raw::RawClient;
 use crate::{Scratch, jvm, ports, tool};
@@ -69,13 +69,14 @@ impl Kafka {
 
     /// Starts the nodes of a cluster and waits until each of them knows all. A topic without another
     /// replication factor has a replica on every node, of which a majority acknowledges.
-    /// The nodes reach each other through the network.
+    /// The nodes reach each other through the network. `for_clients` has the further listeners of each node.
     pub async fn start_cluster(
         scratch: &Scratch,
-        nodes: usize,
+        for_clients: &[Vec<ClientListener>],
         network: &mut NodeNetwork,
         settings: &str,
     ) -> Result<Vec<Self>> {
+        let nodes = for_clients.len();
         let ports: Vec<(u16, u16)> =
             (0..nodes).map(|_| Ok((ports::free()?, ports::free()?))).collect::<Result<_>>()?;
         let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -84,15 +85,23 @@ impl Kafka {
             voters.push(format!("{id}@{}", network.forward_to(local(*controller))?));
         }
         let mut cluster = Vec::new();
-        for (id, ports) in (1..).zip(&ports) {
-            let own = local(ports::free()?);
-            let text = properties(scratch, id, *ports, &voters, &[&format!("NODES://{own}")]);
+        for ((id, ports), further) in (1..).zip(&ports).zip(for_clients) {
+            let bound = local(ports::free()?);
+            let advertised = network.forward_to(bound)?;
+            let mut listeners = further.clone();
+            listeners.push(ClientListener { name: "NODES".to_owned(), bound, advertised });
+            let list = |entry: fn(&ClientListener) -> String| {
+                listeners.iter().map(entry).collect::<Vec<_>>().join(",")
+            };
+            let text =
+                properties(scratch, id, *ports, &voters, &[&list(ClientListener::bound_entry)]);
             let between = format!(
-                "advertised.listeners=PLAINTEXT://{},NODES://{}\n\
+                "advertised.listeners=PLAINTEXT://{},{}\n\
                  inter.broker.listener.name=NODES\n\
-                 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NODES:PLAINTEXT\n",
+                 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{}\n",
                 local(ports.0),
-                network.forward_to(own)?
+                list(ClientListener::advertised_entry),
+                list(|listener| format!("{}:PLAINTEXT", listener.name)),
             );
             let process = start(scratch, id, &(text + &between + settings), &JVM).await?;
             cluster.push(Self { port: ports.0, process });

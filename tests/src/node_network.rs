@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use crate::forwarder::{self, Toward};
+use crate::ports;
 
 /// New connections whose owners are looked for at the same time.
 const CONNECTIONS_MAX: usize = 1_000;
@@ -35,6 +36,29 @@ pub struct NodeNetwork {
     tasks: JoinSet<()>,
     state: watch::Sender<NetworkState>,
     identify: mpsc::Sender<oneshot::Sender<()>>,
+}
+
+/// A node's listener for the clients in one zone.
+#[derive(Clone, Debug)]
+pub struct ClientListener {
+    /// Its name, the same at every node.
+    pub name: String,
+    /// The address that the node binds.
+    pub bound: SocketAddr,
+    /// The address for clients. From another zone it leads through the delay.
+    pub advertised: SocketAddr,
+}
+
+impl ClientListener {
+    /// Its bound address in a list of listeners.
+    pub fn bound_entry(&self) -> String {
+        format!("{}://{}", self.name, self.bound)
+    }
+
+    /// Its advertised address in such a list.
+    pub fn advertised_entry(&self) -> String {
+        format!("{}://{}", self.name, self.advertised)
+    }
 }
 
 /// A cut in one direction, between processes.
@@ -119,6 +143,30 @@ impl NodeNetwork {
             forward(caller, called, state.clone(), identify.clone())
         }));
         Ok(address)
+    }
+
+    /// Makes a listener of a node in the zone `node` for clients in the zone `clients`. Their bytes are not counted.
+    pub fn client_listener(&mut self, clients: usize, node: usize) -> Result<ClientListener> {
+        let name = format!("ZONE{clients}");
+        let bound = SocketAddr::from(([127, 0, 0, 1], ports::free()?));
+        if clients == node {
+            return Ok(ClientListener { name, bound, advertised: bound });
+        }
+        let (listener, advertised) = forwarder::listen()?;
+        let transit = move |state: &NetworkState, toward| {
+            let zones = if toward == Toward::Server { (clients, node) } else { (node, clients) };
+            Some(state.delays.get(&zones).copied().unwrap_or_default())
+        };
+        let state = self.state.subscribe();
+        self.tasks.spawn(forwarder::accept(listener, bound, move |client, server| {
+            forwarder::forward(client, server, state.clone(), transit)
+        }));
+        Ok(ClientListener { name, bound, advertised })
+    }
+
+    /// Replaces the delays between zones, also on open connections.
+    pub fn set_delays(&self, delays: ZoneDelays) {
+        self.state.send_modify(|state| state.delays = delays);
     }
 
     /// The bytes that have changed their zone so far. Those of a connection count once its delay has begun.

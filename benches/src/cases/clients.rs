@@ -1,7 +1,7 @@
 //! The producer of every client library at full speed in [three zones](crate::three_zones): with its defaults, and on Ottla
 //! with the settings that `docs/clients.md` recommends.
 //!
-//! Each writes records of 1 KiB to one partition. Libraries count deliveries in different ways, so one consumer measures
+//! Each writes records of 1 KiB to one partition, whose leader is in another zone. Libraries count deliveries in different ways, so one consumer measures
 //! all: the records that reach it, and their age by their timestamp.
 
 use std::time::Duration;
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use crate::Bench;
 use crate::side::Side;
-use crate::three_zones::{Rivals, ThreeZones};
+use crate::three_zones::{PRODUCERS_ZONE, Rivals, ThreeZones};
 
 /// The names of the loads in the report.
 pub const DEFAULTS: &str = "defaults";
@@ -70,7 +70,7 @@ fn trials(side: Side) -> Vec<Trial> {
         let name = format!("{}{}", client.name(), if is_second { ", idempotent" } else { "" });
         let untuned = if is_second { "enable.idempotence=true" } else { untuned };
         trials.push(Trial { client, label: format!("{name}, {DEFAULTS}"), settings: untuned });
-        if side != Side::Kafka {
+        if side == Side::Ottla {
             trials.push(Trial { client, label: format!("{name}, {RECOMMENDED}"), settings });
         }
     }
@@ -84,10 +84,11 @@ impl Trial {
         servers: &mut ThreeZones,
     ) -> Result<[(&'static str, &'static str, f64); 3]> {
         let bootstrap = servers.bootstrap();
-        let name = servers.create(self.client.name(), 1).await?;
+        let name = servers.create_led_elsewhere(self.client.name()).await?;
         let log = servers.scratch.path().join(format!("{name}.log"));
+        let delayed = servers.bootstrap_from(PRODUCERS_ZONE);
         let mut producer =
-            self.client.load(&bootstrap, &name, self.settings, Duration::ZERO, &log)?;
+            self.client.load(&delayed, &name, self.settings, Duration::ZERO, &log)?;
         let consumer = consumer(&bootstrap, &name)?;
         block_in_place(|| read(&consumer, Duration::ZERO).and_then(|_| read(&consumer, WARM_UP)))?;
         let warm_at = Instant::now();

@@ -9,7 +9,9 @@ use ottla_tests::advice::PRODUCERS;
 use crate::Bench;
 use crate::java_load::{JavaFigures, JavaLoad};
 use crate::side::Side;
-use crate::targets::zones::{JAVA_CPU, JAVA_CROSSINGS, JAVA_FULL_SPEED, JAVA_LATENCY, JAVA_RATE};
+use crate::targets::zones::{
+    JAVA_CPU, JAVA_CROSSINGS, JAVA_FULL_SPEED, JAVA_LATENCY, JAVA_RATE, JAVA_TAILS,
+};
 use crate::three_zones::{MONTH_SECONDS, Rivals};
 
 /// In MB/s. The last one saturates the machine.
@@ -41,7 +43,9 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
     for run in 1..=bench.runs {
         for side in bench.sides_in(run) {
             println!("offered, run {run} of {}", bench.runs);
-            for (tuning, settings) in TUNINGS {
+            // The baseline has rows, and no curves.
+            let tunings = if side == Side::Baseline { &TUNINGS[..1] } else { &TUNINGS[..] };
+            for &(tuning, settings) in tunings {
                 for rate in RATES {
                     let figures = java.offer(rivals.of(side)?, rate, settings).await?;
                     add_point(bench, side, (tuning, rate), &figures);
@@ -66,7 +70,10 @@ fn add_point(bench: &mut Bench, side: Side, (tuning, rate): (&str, f64), figures
 }
 
 fn add_rows(bench: &mut Bench, side: Side, rate: f64, figures: &JavaFigures) {
-    let JavaFigures { megabytes_per_second, p50_ms, usage, .. } = figures;
+    let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage } = figures;
+    if let Some((_, measure)) = JAVA_TAILS.iter().find(|(offered, _)| *offered == rate) {
+        bench.report.add(*measure, side, *p99_ms);
+    }
     if rate == COMPARED {
         bench.report.add(JAVA_RATE, side, *megabytes_per_second);
         bench.report.add(JAVA_CPU, side, megabytes_per_second * usage.seconds / usage.cpu_seconds);

@@ -10,7 +10,7 @@ use tokio::task::block_in_place;
 
 use crate::Bench;
 use crate::targets::zones::SHARE;
-use crate::three_zones::Rivals;
+use crate::three_zones::{PRODUCERS_ZONE, Rivals};
 
 const TOPIC: &str = "jobs";
 const PARTITIONS: i32 = 4;
@@ -38,7 +38,12 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
             let nodes: Vec<String> = servers.process_ids()?.iter().map(u32::to_string).collect();
             let mut command = jvm::command("java/jars")?;
             command
-                .args(["ShareLoad", bootstrap, &nodes.join(","), &bench.records.to_string()])
+                .args([
+                    "ShareLoad",
+                    &servers.bootstrap_from(PRODUCERS_ZONE),
+                    &nodes.join(","),
+                    &bench.records.to_string(),
+                ])
                 .args(groups);
             let output = process::run(command, LOAD_WITHIN).await?;
             let figures = output.lines().skip(WARM_UP.len()).flat_map(str::split_whitespace);

@@ -50,6 +50,13 @@ pub const JAVA_CPU: Measure =
 pub const JAVA_LATENCY: Measure =
     measure("Default Java producer, offered 20 MB/s: p50", "ms", Target::None);
 
+/// Until the acknowledgement, by the offered MB/s.
+pub const JAVA_TAILS: [(f64, Measure); 3] = [
+    (0.1, measure("Default Java producer, offered 0.1 MB/s: p99", "ms", WithinKafka(1.5))),
+    (1.0, measure("Default Java producer, offered 1 MB/s: p99", "ms", WithinKafka(1.5))),
+    (5.0, measure("Default Java producer, offered 5 MB/s: p99", "ms", WithinKafka(1.5))),
+];
+
 /// The inline route against three replicas.
 pub const JAVA_CROSSINGS: Measure =
     measure("Default Java producer: traffic between zones", CROSSINGS, AtMost(2.75));
@@ -60,14 +67,29 @@ pub const JAVA_FULL_SPEED: Measure =
 
 /// One record at a time, by its bytes.
 pub const SYNCHRONOUS_SIZES: [(usize, Measure); 3] = [
-    (1_000, measure("Synchronous produce of 1 KB, p50", "ms", WithinKafka(2.0))),
-    (20_000, measure("Synchronous produce of 20 KB, p50", "ms", WithinKafka(2.0))),
+    (1_000, measure("Synchronous produce of 1 KB, p50", "ms", WithinKafka(1.0))),
+    (20_000, measure("Synchronous produce of 20 KB, p50", "ms", WithinKafka(1.0))),
     (200_000, measure("Synchronous produce of 200 KB, p50", "ms", WithinKafka(2.0))),
+];
+
+/// Kafka's best case, and the only one without an early reply on Ottla.
+pub const IN_LEADERS_ZONE_P50: Measure =
+    measure("Synchronous produce of 1 KB in the leader's zone, p50", "ms", Target::None);
+
+/// Of all nodes, beyond what they use when idle.
+pub const SYNCHRONOUS_CPU: Measure =
+    measure("Synchronous produce of 1 KB: CPU time", "ms", Target::None);
+
+/// With 10 ms between zones: one synchronous producer, three at one broker, and produce to poll.
+pub const ROUND_TRIPS: [Measure; 3] = [
+    measure("10 ms between zones: one producer, p50", "round trips", WithinKafka(1.0)),
+    measure("10 ms between zones: three producers, p50", "round trips", AtMost(1.3)),
+    measure("10 ms between zones: produce to poll, p50", "round trips", WithinKafka(1.0)),
 ];
 
 /// 200 records a second in 16 partitions, to a consumer in another zone.
 pub const ZONES_POLL: [Measure; 2] = [
-    measure("Produce to poll in another zone, p50", "ms", AtMost(20.0)),
+    measure("Produce to poll in another zone, p50", "ms", WithinKafka(1.0)),
     measure("Produce to poll in another zone, p99", "ms", AtMost(100.0)),
 ];
 
@@ -77,7 +99,7 @@ pub const AFTER_PAUSE: Measure =
 
 /// Of a synchronous producer.
 pub const DURING_RESTART: Measure =
-    measure("Longest write while the leading controller restarts", "ms", AtMost(250.0));
+    measure("Longest write while the leading controller restarts", "ms", AtMost(100.0));
 
 /// Beside records in objects.
 pub const MARKER_RATE: Measure =
@@ -186,7 +208,7 @@ pub const SHARE: [(&str, [Measure; 2]); 2] = [
 
 const fn shared(name: &'static str) -> [Measure; 2] {
     [
-        measure(name, "records/s", TimesKafka(1.0)),
+        measure(name, "records/s", TimesKafka(1.2)),
         measure(name, "records per CPU second", TimesKafka(2.0)),
     ]
 }
