@@ -17,14 +17,14 @@ use super::leader::leadership::ControllerRole;
 use super::local::LocalControlPlane;
 use super::parts::ControllerParts;
 use crate::limits::{ELECTION_HOLD_MAX, PROPOSALS_WAITING};
-use crate::raft::LoanReceiver;
+use crate::raft::NamedSuccessor;
 
 /// See the module. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct HeldCommands {
     /// While there are any, a task waits to propose them.
     commands: Arc<Mutex<Vec<HeldCommand>>>,
-    loans: LoanReceiver,
+    successor: NamedSuccessor,
     raft_id: u64,
     vital: VitalTasks,
 }
@@ -45,7 +45,7 @@ impl HeldCommands {
     pub fn new(parts: &ControllerParts) -> Self {
         Self {
             commands: Arc::default(),
-            loans: parts.loans.clone(),
+            successor: parts.loans.successor.clone(),
             raft_id: *parts.raft.node_id(),
             vital: parts.vital.clone(),
         }
@@ -78,7 +78,7 @@ impl HeldCommands {
     fn is_about_to_lead(&self, role: &ControllerRole) -> bool {
         match role {
             ControllerRole::Elected(failure) => failure.is_none(),
-            ControllerRole::Following => self.loans.successor() == Some(self.raft_id),
+            ControllerRole::Following => self.successor.present() == Some(self.raft_id),
             ControllerRole::Leading(_) | ControllerRole::Stopping => false,
         }
     }

@@ -34,7 +34,7 @@ use super::proposer::not_leader;
 use crate::limits::{APPLIED_WAIT_MAX, CALL_DEADLINE, NEXT_MILLISECOND};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft::{
-    HandsOver, LoanReceiver, MemberAddress, Raft, StateMachine, SyncNotices, ask_leader,
+    HandsOver, MemberAddress, NamedSuccessor, Raft, StateMachine, SyncNotices, ask_leader,
     member_addresses, quorum_status,
 };
 use crate::state::State;
@@ -49,7 +49,7 @@ pub struct LocalControlPlane {
     pub(super) role: watch::Receiver<ControllerRole>,
     pub(super) peers: Option<Peers>,
     notices: SyncNotices,
-    loans: LoanReceiver,
+    successor: NamedSuccessor,
     held: HeldCommands,
 }
 
@@ -143,7 +143,7 @@ impl HandsOver for LocalControlPlane {
         {
             tracing::debug!(successor, "lent the lease of the object store");
         }
-        self.loans.note_successor(successor);
+        self.successor.note(successor);
     }
 }
 
@@ -161,7 +161,7 @@ impl LocalControlPlane {
             role,
             peers,
             notices: parts.notices.clone(),
-            loans: parts.loans.clone(),
+            successor: parts.loans.successor.clone(),
             held: HeldCommands::new(parts),
         }
     }
@@ -191,7 +191,7 @@ impl LocalControlPlane {
                 Err(CallError::Unavailable(reason.to_owned()))
             }
             ControllerRole::Following => {
-                let leader = self.successor().or_else(|| self.leader());
+                let leader = self.named_successor().or_else(|| self.leader());
                 Err(CallError::NotLeader { leader: leader.map(|one| one.address.to_string()) })
             }
         }
@@ -206,8 +206,8 @@ impl LocalControlPlane {
     }
 
     /// The other node to which a hand-over is under way. It holds commands until it leads.
-    fn successor(&self) -> Option<MemberAddress> {
-        let successor = self.loans.successor().filter(|id| id != self.raft.node_id())?;
+    fn named_successor(&self) -> Option<MemberAddress> {
+        let successor = self.successor.present().filter(|id| id != self.raft.node_id())?;
         let metrics = self.raft.server_metrics();
         let server = metrics.borrow_watched();
         server.membership_config.membership().get_node(&successor)?.addr.parse().ok()

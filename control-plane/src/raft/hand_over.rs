@@ -1,11 +1,30 @@
 //! The transfer of leadership.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Raft;
-use crate::limits::TRANSFER_DEADLINE;
+use crate::limits::{LOAN_STEP_MAX, TRANSFER_DEADLINE};
+
+/// The Raft id of the last successor that a leader has named, and when. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NamedSuccessor(Arc<Mutex<Option<(u64, Instant)>>>);
+
+impl NamedSuccessor {
+    pub fn note(&self, raft_id: u64) {
+        *self.0.lock() = Some((raft_id, Instant::now()));
+    }
+
+    /// The node to which the leader has just begun to hand over.
+    pub fn present(&self) -> Option<u64> {
+        let (raft_id, named) = (*self.0.lock())?;
+        (named.elapsed() < LOAN_STEP_MAX).then_some(raft_id)
+    }
+}
 
 /// Hands leadership, if this node has it, to the voter with the most entries, and waits until that one leads.
 /// Without an answer the others elect a leader when they miss the heartbeats.

@@ -10,13 +10,15 @@ use ottla_model::TimestampMs;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::NamedSuccessor;
 use super::messages::lease_loan::{LeaseGrant, LoanStamp, LoanStep};
-use crate::limits::LOAN_STEP_MAX;
 use crate::raft_log::RaftLog;
 
 /// The last loan to this controller; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct LoanReceiver {
+    /// The hand-over that is under way, with a loan or without.
+    pub successor: NamedSuccessor,
     clock: Clock,
     log: RaftLog,
     state: Arc<Mutex<ReceiverState>>,
@@ -29,8 +31,6 @@ struct ReceiverState {
     noted: Option<LoanStart>,
     loan: Option<(LoanStart, LeaseGrant)>,
     is_closed: bool,
-    /// The Raft id of the last successor that a leader has named, and when.
-    named: Option<(u64, Instant)>,
 }
 
 /// A moment before the leader measured its lease.
@@ -44,7 +44,7 @@ pub(crate) struct LoanStart {
 
 impl LoanReceiver {
     pub fn new(clock: Clock, log: RaftLog) -> Self {
-        Self { clock, log, state: Arc::default() }
+        Self { successor: NamedSuccessor::default(), clock, log, state: Arc::default() }
     }
 
     pub fn receive(&self, step: LoanStep) -> LoanStamp {
@@ -63,17 +63,6 @@ impl LoanReceiver {
             }
         }
         LoanStamp(Some(state.stamp))
-    }
-
-    /// Notes that the leader hands over to a node, with a loan or without.
-    pub fn note_successor(&self, raft_id: u64) {
-        self.state.lock().named = Some((raft_id, Instant::now()));
-    }
-
-    /// The Raft id of the node to which the leader has just begun to hand over.
-    pub fn successor(&self) -> Option<u64> {
-        let (raft_id, named) = self.state.lock().named?;
-        (named.elapsed() < LOAN_STEP_MAX).then_some(raft_id)
     }
 
     /// Refuses further loans. A controller that stops might leave the lender's claim unreleased.

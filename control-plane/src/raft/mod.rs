@@ -46,7 +46,9 @@ mod conformance_tests;
 mod failure_tests;
 
 pub use ask_leader::ask_leader;
-pub(crate) use hand_over::{choose_successor, follows_another, hand_over, hand_over_to};
+pub(crate) use hand_over::{
+    NamedSuccessor, choose_successor, follows_another, hand_over, hand_over_to,
+};
 pub(crate) use loan_receiver::LoanReceiver;
 pub use log_store::LogStore;
 pub use member_address::member_addresses;

@@ -223,7 +223,7 @@ impl RaftService for RaftServer {
 
     async fn transfer_leader(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         let (running, request) = self.accept::<TransferLeaderRequest<TypeConfig>>(&request)?;
-        running.loans.note_successor(*request.to_node_id());
+        running.loans.successor.note(*request.to_node_id());
         let accepted = running.raft.handle_transfer_leader(request).await.map_err(stopped)?;
         if let Err(reason) = &accepted {
             tracing::info!(%reason, "this controller declined a leadership transfer");
@@ -233,7 +233,7 @@ impl RaftService for RaftServer {
 
     async fn hand_over(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         let (running, step) = self.accept(&request)?;
-        running.loans.note_successor(running.introduction.raft_id);
+        running.loans.successor.note(running.introduction.raft_id);
         Ok(encode_reply(&running.loans.receive(step)))
     }
 
