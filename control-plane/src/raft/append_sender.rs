@@ -28,14 +28,14 @@ use super::types::{TypeConfig, log_id};
 use crate::limits::{APPEND_DEADLINE, APPEND_WINDOW_BYTES, APPENDS_IN_FLIGHT_MAX};
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Requests = BoxStream<'static, Request>;
+type AppendRequests = BoxStream<'static, Request>;
 type Response = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 pub(super) type AppendResponses<'a> = BoxStream<'a, Response>;
 
 /// Sends the requests of a session. The responses end with the requests, or with the first that is no success.
 pub(super) fn send_appends(
     connection: &MemberConnection,
-    requests: Requests,
+    requests: AppendRequests,
     option: RPCOption,
 ) -> AppendResponses<'_> {
     let session = AppendSession { connection, requests, option, route: AppendRoute::First };
@@ -50,7 +50,7 @@ pub(super) fn send_appends(
 
 struct AppendSession<'a> {
     connection: &'a MemberConnection,
-    requests: Requests,
+    requests: AppendRequests,
     option: RPCOption,
     route: AppendRoute,
 }
@@ -139,7 +139,7 @@ impl AppendPipeline {
     async fn next_response(
         &mut self,
         connection: &MemberConnection,
-        requests: &mut Requests,
+        requests: &mut AppendRequests,
     ) -> Option<Response> {
         let broken = |reason: &str| RpcError::OutcomeUnknown(reason.to_owned());
         let reply = loop {
@@ -185,7 +185,11 @@ impl AppendPipeline {
 impl OutgoingAppends {
     /// The next notice, or with `has_room` the next request. `None`: the requests have ended. A cancelled call loses
     /// nothing.
-    async fn next(&mut self, requests: &mut Requests, has_room: bool) -> Option<StreamedAppend> {
+    async fn next(
+        &mut self,
+        requests: &mut AppendRequests,
+        has_room: bool,
+    ) -> Option<StreamedAppend> {
         loop {
             let synced = (*self.synced.borrow_and_update()).min(self.sent);
             let news = synced.filter(|_| synced > self.committed);

@@ -14,7 +14,7 @@ use ottla_format::command::{BatchOutcome, BatchRefusal, CommitInline, InlineBatc
 use ottla_format::state::InlineFlushEntry;
 use ottla_model::ObjectSeq;
 
-use super::window::{KeptReplies, Turn, turn_of};
+use super::window::{KeptReplies, SequenceTurn, turn_of};
 use crate::State;
 use crate::semantics::{
     EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX, inline_bytes_added, inline_length_max,
@@ -38,10 +38,12 @@ impl State {
             earlier: &last.earlier,
         });
         let earlier = match turn_of(kept, seq.0, follows) {
-            Turn::Next { earlier } => earlier,
-            Turn::Repeated(outcome) => return vec![outcome],
-            Turn::Forgotten => return vec![ObjectOutcome::BelowFrontier],
-            Turn::Early { next } => return vec![ObjectOutcome::NotYet { next: ObjectSeq(next) }],
+            SequenceTurn::Next { earlier } => earlier,
+            SequenceTurn::Repeated(outcome) => return vec![outcome],
+            SequenceTurn::Forgotten => return vec![ObjectOutcome::BelowFrontier],
+            SequenceTurn::Early { next } => {
+                return vec![ObjectOutcome::NotYet { next: ObjectSeq(next) }];
+            }
         };
         let follows_declined = earlier.last() == Some(&ObjectOutcome::Abandoned);
         let outcome = if !follows_declined && self.accepts_inline(batches) {

@@ -17,7 +17,7 @@ use ottla_model::{
     ProducerIdAndEpoch,
 };
 
-use super::window::{KeptReplies, Turn, turn_of};
+use super::window::{KeptReplies, SequenceTurn, turn_of};
 use crate::State;
 use crate::semantics::SHARE_PARTITIONS_MAX;
 use crate::share::{RecordDemand, SharePartition};
@@ -40,9 +40,9 @@ impl State {
         });
         let is_first = kept.is_none();
         let earlier = match turn_of(kept, sequence, follows) {
-            Turn::Next { earlier } => earlier,
-            Turn::Repeated(results) => return Ok(results),
-            Turn::Forgotten | Turn::Early { .. } => return Err(Fenced),
+            SequenceTurn::Next { earlier } => earlier,
+            SequenceTurn::Repeated(results) => return Ok(results),
+            SequenceTurn::Forgotten | SequenceTurn::Early { .. } => return Err(Fenced),
         };
         if is_first {
             self.forget_fenced_replies();

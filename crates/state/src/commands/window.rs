@@ -15,7 +15,7 @@ pub(super) struct KeptReplies<'a, T> {
 }
 
 /// The place of a command among those that are applied.
-pub(super) enum Turn<T> {
+pub(super) enum SequenceTurn<T> {
     /// It is applied now. These replies stay, the oldest first.
     Next { earlier: Vec<T> },
     /// It was applied, with this reply.
@@ -31,23 +31,23 @@ pub(super) fn turn_of<T: Clone>(
     kept: Option<KeptReplies<'_, T>>,
     sequence: u64,
     follows: u8,
-) -> Turn<T> {
+) -> SequenceTurn<T> {
     let Some(KeptReplies { sequence: last_sequence, last, earlier }) = kept else {
         return match follows {
-            0 => Turn::Next { earlier: Vec::new() },
-            _ => Turn::Early { next: sequence.saturating_sub(follows.into()) },
+            0 => SequenceTurn::Next { earlier: Vec::new() },
+            _ => SequenceTurn::Early { next: sequence.saturating_sub(follows.into()) },
         };
     };
     let mut newest_first = std::iter::once(last).chain(earlier.iter().rev());
     if let Some(age) = last_sequence.checked_sub(sequence) {
         let reply = usize::try_from(age).ok().and_then(|age| newest_first.nth(age));
-        return reply.cloned().map_or(Turn::Forgotten, Turn::Repeated);
+        return reply.cloned().map_or(SequenceTurn::Forgotten, SequenceTurn::Repeated);
     }
     if follows > 0 && sequence - last_sequence > 1 {
-        return Turn::Early { next: last_sequence + 1 };
+        return SequenceTurn::Early { next: last_sequence + 1 };
     }
     let count = usize::from(follows).min(COMMAND_WINDOW - 1);
     let mut earlier: Vec<T> = newest_first.take(count).cloned().collect();
     earlier.reverse();
-    Turn::Next { earlier }
+    SequenceTurn::Next { earlier }
 }
