@@ -197,13 +197,17 @@ fn folders_below(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
 /// says.
 fn known_synced(segment: &Path) -> Result<u64> {
     let bytes = fs::read(segment)?;
-    let marker = bytes.len().checked_sub(FRAME_HEADER).context("too short")?;
     let field = |from: usize| -> Result<u64> {
         Ok(u64::from_le_bytes(bytes.get(from..from + 8).context("too short")?.try_into()?))
     };
     let start =
         u64::from_str_radix(&segment.file_stem().unwrap_or_default().to_string_lossy(), 16)?;
-    ensure!(field(marker + 16)? == start + marker as u64, "the log does not end with a marker");
+    // Zeros follow the last frame, which may itself end with zeros.
+    let last = bytes.iter().rposition(|byte| *byte != 0).context("only zeros")?;
+    let is_at_its_position =
+        |frame: &usize| field(frame + 16).is_ok_and(|at| at == start + *frame as u64);
+    let marker = ((last + 1).saturating_sub(FRAME_HEADER)..last).find(is_at_its_position);
+    let marker = marker.context("the log does not end with a marker")?;
     Ok(field(marker + 24)? - start)
 }
 
