@@ -95,6 +95,13 @@ impl BlockReader {
         }
     }
 
+    /// Whether a read of catch-up has requested the block, and has not ended.
+    pub fn is_in_flight(&self, key: &BlockKey) -> bool {
+        let in_flight = self.lock_in_flight();
+        let sources = [BlockSource::Store, BlockSource::Owner];
+        sources.iter().any(|source| in_flight.contains_key(&(*source, ReadClass::CatchUp, *key)))
+    }
+
     /// Reads blocks of an object. Consecutive missing blocks are read together. When a read fails, its
     /// blocks are missing in the result and its error is returned.
     pub async fn read(

@@ -4,6 +4,7 @@
 //! therefore enters and leaves the cache as a whole, and counts with all its bytes until it leaves.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -23,6 +24,11 @@ impl CachedReads {
     /// Bytes of all reads, overhead included.
     pub fn bytes(&self) -> usize {
         self.0.bytes()
+    }
+
+    /// Bytes of the reads that were added within this time. No read may be demoted.
+    pub fn bytes_added_within(&self, time: Duration) -> usize {
+        self.0.bytes_added_within(time)
     }
 
     pub fn block(&self, key: &BlockKey) -> Option<&Arc<Block>> {

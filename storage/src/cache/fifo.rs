@@ -1,6 +1,7 @@
 //! A map that counts the bytes of its values and evicts the oldest first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -41,6 +42,19 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
     /// Bytes of all values.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Bytes of the values that were added within this time. No value may be demoted.
+    pub(crate) fn bytes_added_within(&self, time: Duration) -> usize {
+        let newest_first = self.order.values().rev().map(|key| &self.entries[key]);
+        newest_first
+            .take_while(|entry| entry.pushed.elapsed() < time)
+            .map(|entry| entry.bytes)
+            .sum()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -55,7 +55,7 @@ use tokio::time::Instant;
 
 use crate::limits::{
     BLOCK_BYTES, CACHE_BYTES_DEFAULT, CACHE_CATCH_UP_PERCENT, CACHE_ENTRY_OVERHEAD_BYTES,
-    SERVED_BYTES_KEPT, TAIL_KEPT_MIN,
+    READ_AHEAD_CACHE_SHARE, SERVED_BYTES_KEPT, TAIL_KEPT_MIN,
 };
 use crate::write::WrittenObjects;
 
@@ -243,6 +243,14 @@ impl Cache {
     fn catch_up_bytes(&self) -> usize {
         let state = self.lock();
         state.bytes_max - state.written.bytes() - state.tail.bytes()
+    }
+
+    /// The bytes that all read-aheads together may be ahead of their consumers.
+    pub fn read_ahead_room(&self) -> u64 {
+        let state = self.lock();
+        let written = state.written.bytes_added_within(TAIL_KEPT_MIN);
+        let kept_for_tail = written + state.tail.bytes_added_within(TAIL_KEPT_MIN);
+        (state.bytes_max - kept_for_tail) as u64 / READ_AHEAD_CACHE_SHARE
     }
 
     /// Removes a damaged block with the whole read that loaded it, and the object as it was written.

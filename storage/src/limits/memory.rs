@@ -4,9 +4,9 @@ use ottla_control_api::{MERGED_OBJECT_BYTES, OUTPUT_EXCESS_BYTES};
 use ottla_wire::limits::FRAME_BYTES_MAX;
 
 use super::{
-    BLOCK_BYTES, BUDGET_BYTES_DEFAULT, CATCH_UP_BLOCKS_MAX, FETCH_BLOCKS_MAX, MERGE_READ_BYTES,
-    MERGE_WINDOW_MIN, PEER_BLOCKS_MAX, PEERS_BLOCKS_MAX, PINNED_SHARE_MIN, TAIL_BLOCKS_MAX,
-    TIMESTAMP_BLOCKS_MAX,
+    BLOCK_BYTES, BUDGET_BYTES_DEFAULT, CATCH_UP_BLOCKS_MAX, DEEP_READ_AHEAD_BLOCKS_MAX,
+    FETCH_BLOCKS_MAX, MERGE_READ_BYTES, MERGE_WINDOW_MIN, PEER_BLOCKS_MAX, PEERS_BLOCKS_MAX,
+    PINNED_SHARE_MIN, TAIL_BLOCKS_MAX, TIMESTAMP_BLOCKS_MAX,
 };
 use crate::budget::{MemoryScale, ScaledBound};
 
@@ -23,6 +23,9 @@ pub const TAIL_BLOCKS: ScaledBound = ScaledBound::new(FETCH_BLOCKS_MAX, TAIL_BLO
 
 /// Blocks that fetches of older data hold. One whole fetch fits.
 pub const CATCH_UP_BLOCKS: ScaledBound = ScaledBound::new(FETCH_BLOCKS_MAX, CATCH_UP_BLOCKS_MAX);
+
+/// Blocks in flight for deep read-aheads. The cache of a small node has no room for those.
+pub const DEEP_READ_AHEAD_BLOCKS: ScaledBound = ScaledBound::new(0, DEEP_READ_AHEAD_BLOCKS_MAX);
 
 /// Blocks that look-ups by timestamp hold. An extent of the default object size fits.
 pub const TIMESTAMP_BLOCKS: ScaledBound = ScaledBound::new(16, TIMESTAMP_BLOCKS_MAX);

@@ -219,8 +219,27 @@ pub const BLOCKS_WAIT_MAX: Duration = Duration::from_secs(5);
 /// serving it.
 pub const PINNED_SHARE_MIN: u64 = 8;
 
-/// Bytes of each partition that a fetch of older data reads ahead.
+/// Bytes of each partition that a fetch of older data reads ahead at least.
 pub const READ_AHEAD_BYTES: u64 = 3 << 20;
+
+/// The most bytes that are read ahead of one consumer in one partition: 240 MB/s from a store that takes 100 ms.
+pub const READ_AHEAD_BYTES_MAX: u64 = 24 << 20;
+
+/// A fetch that has waited this long for its blocks makes the read-ahead of its partitions deeper.
+pub const READ_AHEAD_SHORT_AFTER: Duration = Duration::from_millis(10);
+
+/// The depths of all read-aheads have at most one of this many parts of the cache that catch-up can use. Requests bring
+/// more blocks than were asked for, and these need room, too.
+pub const READ_AHEAD_CACHE_SHARE: u64 = 4;
+
+/// The time after which a consumer that has not continued loses its depth.
+pub const READ_AHEAD_DEPTH_LIFE: Duration = Duration::from_secs(5);
+
+/// The positions of consumers whose depth is remembered. No cache has room for deeper read-aheads of so many.
+pub const READ_AHEAD_DEPTHS_MAX: usize = 4_096;
+
+/// Blocks in flight for deep read-aheads. Further ones begin with a later fetch.
+pub const DEEP_READ_AHEAD_BLOCKS_MAX: usize = 32;
 
 /// Blocks of one read-ahead, over all partitions of a fetch: one request for an object of a broker. Twelve made two
 /// requests, and took so much room in the cache that consumers of many partitions read three times as often.

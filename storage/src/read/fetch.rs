@@ -104,6 +104,7 @@ impl Reader {
         let _permits = self.acquire_blocks(&mut reads).await;
         let (started, mut has_failed) = (Instant::now(), false);
         let mut loaded = self.load_planned(&reads).await;
+        let waited = started.elapsed();
         let mut limit = ResponseLimit::new(fetch.max_bytes);
         for read in &mut reads {
             // Unreadable partitions may have used up the plan of those behind them.
@@ -113,7 +114,7 @@ impl Reader {
             read.select(&mut limit);
             has_failed |= read.error.is_some();
         }
-        self.read_ahead(&reads, fetch.served_come_last);
+        self.read_ahead(&reads, fetch.served_come_last, waited);
         let is_truncated = reads.iter().any(|read| read.is_truncated);
         let copy = pins_too_much(&reads, &loaded, self.memory);
         let fetched = reads.into_iter().map(|read| self.finish(fetch, read, copy, &loaded));

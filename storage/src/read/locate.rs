@@ -19,7 +19,7 @@ use super::leader::LeaderExtents;
 use super::partition_read::PartitionRead;
 use super::{FetchParams, FetchPartition, ReadError, Reader};
 use crate::cache::ReadClass;
-use crate::limits::{LEADER_QUERIES_MAX, LEADER_QUERY_TIME_MAX, READ_AHEAD_BYTES};
+use crate::limits::{LEADER_QUERIES_MAX, LEADER_QUERY_TIME_MAX};
 
 impl Reader {
     /// Locates all partitions of a fetch, in its order. All queries to the leader share one time-out: a
@@ -73,7 +73,7 @@ impl Reader {
         let class = first
             .map_or(ReadClass::Tail, |object| self.objects.read_class(object, recent.committed));
         if class == ReadClass::CatchUp {
-            let max_bytes = max_bytes + READ_AHEAD_BYTES;
+            let max_bytes = max_bytes + self.read_aheads.depths.get(partition, offset);
             recent = self.view.recent_extents(partition, offset, max_bytes)?;
         }
         let mut read = PartitionRead::new(requested, recent.bounds, fetch.isolation);
@@ -100,7 +100,8 @@ impl Reader {
         deadline: Instant,
     ) -> PartitionRead {
         let FetchPartition { partition, offset, .. } = requested;
-        let max_bytes = fetch.max_bytes_of(&requested) + READ_AHEAD_BYTES;
+        let ahead = self.read_aheads.depths.get(partition, offset);
+        let max_bytes = fetch.max_bytes_of(&requested) + ahead;
         let query = self.find_extents(partition, offset, max_bytes);
         let reply = timeout_at(deadline, query).await.unwrap_or_else(|_| {
             Err(CallError::OutcomeUnknown("the request timed out".to_owned()).into())

@@ -56,6 +56,7 @@ mod patch;
 mod peer_service;
 mod plan;
 mod read_ahead;
+mod read_ahead_depths;
 mod stored_batch;
 #[cfg(test)]
 mod tests;
@@ -271,7 +272,7 @@ impl Reader {
             control,
             applied_queries: AppliedQueries::new(),
             objects,
-            read_aheads: ReadAheads::default(),
+            read_aheads: ReadAheads::new(memory),
             batch_positions: BatchPositions::new(),
             time_indexes: TimeIndexes::new(),
             long_extents: long_extents::LongExtents::new(),

@@ -165,6 +165,12 @@ impl PartitionRead {
         by_extent.filter(|(_, selected)| !selected.is_empty())
     }
 
+    /// The offset behind the selected batches; `None` without any.
+    pub fn next_offset(&self) -> Option<Offset> {
+        let (_, batches) = self.selected().last()?;
+        Some(batches.last()?.last_offset().plus(1))
+    }
+
     /// The ranges of objects that hold the selected batches.
     pub fn selected_ranges(&self) -> impl Iterator<Item = ReadRange> {
         self.selected().filter_map(|(extent, selected)| {
