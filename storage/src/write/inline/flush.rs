@@ -131,8 +131,9 @@ impl InlineCommitter {
         progress: &mut CommitProgress,
     ) -> Option<WriterEnd> {
         let place = usize::try_from(seq.0.checked_sub(self.frontier.0)?).ok()?;
-        let is_awaiting = |flush: &Flush| !flush.is_known();
-        let has_open_predecessor = self.flushes.iter().take(place).any(is_awaiting);
+        // Only the flush right before this one resumes it, so an earlier open flush is no reason to wait.
+        let predecessor = place.checked_sub(1).and_then(|before| self.flushes.get(before));
+        let has_open_predecessor = predecessor.is_some_and(|flush| !flush.is_known());
         let flush = self.flushes.get_mut(place).filter(|one| one.stage == FlushStage::InFlight)?;
         let mut end = None;
         flush.stage = FlushStage::Ready;
@@ -204,6 +205,8 @@ impl InlineCommitter {
         while self.flushes.pop_front_if(|flush| flush.stage == FlushStage::Decided).is_some() {
             self.frontier = self.frontier.next();
         }
+        let first = self.flushes.front().map(|flush| flush.stage);
+        assert_ne!(first, Some(FlushStage::Deferred), "no predecessor is left to resume it");
     }
 }
 
@@ -247,5 +250,64 @@ fn inline_batch(QueuedBatch { payload, pending, .. }: &QueuedBatch) -> InlineBat
         transaction: pending.transaction,
         // A copy: a slice would keep the whole request in a controller of this process.
         bytes: Arc::from(&payload.bytes[..]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_env::Random;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::write::expiry::NewerEpochs;
+    use crate::write::testing::AUTHOR;
+
+    /// What the state machine answers. `decided` has the outcome of each flush so far.
+    fn decide(
+        decided: &mut Vec<ObjectOutcome>,
+        flush: &CommitInline,
+        random: &Random,
+    ) -> ObjectOutcome {
+        let place = flush.seq.0 as usize;
+        if place == decided.len() {
+            let follows_declined =
+                flush.follows > 0 && decided.last() == Some(&ObjectOutcome::Abandoned);
+            decided.push(match follows_declined || random.chance(0.1) {
+                true => ObjectOutcome::Abandoned,
+                false => ObjectOutcome::Committed(Arc::default()),
+            });
+        }
+        let not_yet = ObjectOutcome::NotYet { next: ObjectSeq(decided.len() as u64) };
+        decided.get(place).cloned().unwrap_or(not_yet)
+    }
+
+    #[test]
+    fn a_full_window_is_finished_in_whatever_order_calls_and_replies_arrive_or_fail() {
+        let lost = || Err(CallError::OutcomeUnknown("lost".to_owned()));
+        let expiry = || Expiry { now: Instant::now(), epochs: NewerEpochs::default() };
+        for seed in 0..2_000 {
+            let random = Random::seeded(seed);
+            let mut committer = InlineCommitter::new(AUTHOR);
+            let ready =
+                || Flush { batches: Vec::new(), stage: FlushStage::Ready, is_repeated: false };
+            committer.flushes.resize_with(COMMAND_WINDOW, ready);
+            let mut decided = Vec::new();
+            let mut replies = Vec::new();
+            while !committer.is_idle() {
+                while let Some(flush) = committer.next_command(expiry) {
+                    let reply = match random.chance(0.2) {
+                        true => lost(),
+                        false => Ok(decide(&mut decided, &flush, &random)),
+                    };
+                    replies.push((flush.seq, if random.chance(0.2) { lost() } else { reply }));
+                }
+                assert!(!replies.is_empty(), "seed {seed}: nothing is under way: {committer:?}");
+                let (seq, reply) = replies.swap_remove(random.below(replies.len() as u64) as usize);
+                assert_eq!(committer.apply_reply(seq, reply, &mut CommitProgress::default()), None);
+                committer.take_declined();
+            }
+            assert_eq!(decided.len(), COMMAND_WINDOW, "seed {seed}");
+            assert_eq!(committer.frontier(), ObjectSeq(COMMAND_WINDOW as u64), "seed {seed}");
+        }
     }
 }
