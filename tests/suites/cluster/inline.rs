@@ -116,8 +116,14 @@ async fn records_that_a_follower_has_acknowledged_outlast_the_leader() -> Result
     let scratch = Scratch::new("cluster-early-replies")?;
     let (_store, mut cluster) = new_cluster(&scratch, &ZONES).await?;
     cluster.start().await?;
-    let clients = RealClients::start(&cluster.bootstrap()).await?;
+    let of_clients = 1;
+    let clients = RealClients::start_in_zone(&cluster.bootstrap(), ZONES[of_clients]).await?;
     for is_killed in [true, false] {
+        // The controller in the clients' zone must be a follower.
+        if cluster.leader().await? == of_clients {
+            cluster.controllers[of_clients].stop().await?;
+            cluster.start().await?;
+        }
         let before = early_replies(&cluster.brokers).await?;
         let wait = Wait::new("replies of a follower", SOON);
         while early_replies(&cluster.brokers).await? == before {
