@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
+use openraft::errors::{ClientWriteError, Fatal, LinearizableReadError, RaftError};
 use openraft::impls::BasicNode;
 use openraft::{ChangeMembers, Instant as _, RaftMetrics, ReadPolicy};
 use ottla_control_api::{MemberRole, MemberStatus, QuorumStatus};
@@ -25,6 +25,7 @@ use ottla_env::{Clock, VitalTasks};
 use ottla_model::BrokerId;
 use tokio::sync::oneshot;
 
+use super::hand_over::choose_successor;
 use super::messages::quorum::{QuorumReply, QuorumRequest};
 use super::types::TypeConfig;
 use super::{MemberAddress, Raft};
@@ -71,6 +72,9 @@ impl QuorumService {
             QuorumRequest::TransferLeadership(to) => return self.transfer(&metrics, to).await,
             QuorumRequest::Join { raft_id, address } => join(&metrics, raft_id, address),
             QuorumRequest::Promote(raft_id) => promote(&metrics, raft_id),
+            QuorumRequest::Remove(raft_id) if raft_id == metrics.id => {
+                return self.leave(&metrics).await;
+            }
             QuorumRequest::Remove(raft_id) => remove(&metrics, raft_id).map(Some),
         };
         match change {
@@ -111,10 +115,7 @@ impl QuorumService {
         if !metrics.membership_config.voter_ids().any(|voter| voter == to) {
             return QuorumReply::Refused(format!("Raft node {to} is not a voter"));
         }
-        if let Some(leader) = self.leader.get().and_then(Weak::upgrade) {
-            leader.prepare_hand_over(to).await;
-        }
-        if let Err(fatal) = self.raft.trigger().transfer_leader(to).await {
+        if let Err(fatal) = self.begin_transfer(to).await {
             return QuorumReply::Refused(fatal.to_string());
         }
         let wait = self.raft.wait(Some(TRANSFER_DEADLINE));
@@ -125,6 +126,28 @@ impl QuorumService {
                     .to_owned(),
             ),
         }
+    }
+
+    async fn begin_transfer(&self, to: u64) -> Result<(), Fatal<TypeConfig>> {
+        if let Some(leader) = self.leader.get().and_then(Weak::upgrade) {
+            leader.prepare_hand_over(to).await;
+        }
+        self.raft.trigger().transfer_leader(to).await
+    }
+
+    /// Removes this leader, and hands over. openraft would pass the leadership on a moment later, but not the lease.
+    async fn leave(&self, metrics: &RaftMetrics<TypeConfig>) -> QuorumReply {
+        let reply = match remove(metrics, metrics.id) {
+            Ok(change) => self.change(change).await,
+            Err(reason) => QuorumReply::Refused(reason),
+        };
+        if matches!(reply, QuorumReply::Done)
+            && let Some(successor) = choose_successor(&self.raft)
+        {
+            // The removal stands even if Raft has stopped meanwhile.
+            drop(self.begin_transfer(successor).await);
+        }
+        reply
     }
 
     async fn change(&self, change: MemberChange) -> QuorumReply {

@@ -19,15 +19,24 @@ const ONE_WAY: Duration = Duration::from_millis(1);
 /// A successor's claim and listing take longer than the archive may be behind.
 const REQUEST: Duration = Duration::from_millis(300);
 
+/// The reason why the leader hands over.
+#[derive(Clone, Copy, Debug)]
+enum PlannedChange {
+    Stop,
+    Transfer,
+    Removal,
+}
+
 #[test]
-fn a_stop_or_a_transfer_declines_no_flush_and_delays_none_for_long() {
-    for (is_stop, near) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
-        alone(hand_over_under_writes(is_stop, near));
+fn a_stop_a_transfer_or_a_removal_declines_no_flush_and_delays_none_for_long() {
+    for change in [PlannedChange::Stop, PlannedChange::Transfer, PlannedChange::Removal] {
+        alone(hand_over_under_writes(change, 0));
+        alone(hand_over_under_writes(change, 1));
     }
 }
 
 /// The broker is in the zone of the follower with the place `near`.
-async fn hand_over_under_writes(is_stop: bool, near: usize) {
+async fn hand_over_under_writes(change: PlannedChange, near: usize) {
     let (machines, _) = in_zones(3, ONE_WAY);
     let _entered = machines.network.enter();
     let mut cluster = ArchivingCluster::start(&machines).await;
@@ -40,7 +49,7 @@ async fn hand_over_under_writes(is_stop: bool, near: usize) {
         while Instant::now() < end {
             let began = Instant::now();
             let outcome = broker.write().await;
-            assert!(matches!(outcome, ObjectOutcome::Committed(_)), "{is_stop}: {outcome:?}");
+            assert!(matches!(outcome, ObjectOutcome::Committed(_)), "{change:?}: {outcome:?}");
             longest = longest.max(began.elapsed());
             delay(10 * ONE_WAY).await;
         }
@@ -48,16 +57,21 @@ async fn hand_over_under_writes(is_stop: bool, near: usize) {
     };
     let hands_over = async {
         delay(Duration::from_secs(3)).await;
-        if is_stop {
-            return cluster.members.remove(&cluster.leader).unwrap().stop().await;
-        }
         let status = status(&cluster.members).await;
-        let node = Some(BrokerId(followers[0]));
-        let successor = status.members.iter().find(|one| one.node == node).unwrap();
-        order(&cluster.members, QuorumRequest::TransferLeadership(successor.raft_id)).await;
+        let raft_id = |node: i32| {
+            status.members.iter().find(|one| one.node == Some(BrokerId(node))).unwrap().raft_id
+        };
+        let request = match change {
+            PlannedChange::Stop => {
+                return cluster.members.remove(&cluster.leader).unwrap().stop().await;
+            }
+            PlannedChange::Transfer => QuorumRequest::TransferLeadership(raft_id(followers[0])),
+            PlannedChange::Removal => QuorumRequest::Remove(raft_id(cluster.leader)),
+        };
+        order(&cluster.members, request).await;
     };
     let (longest, ()) = tokio::join!(writes, hands_over);
-    assert!(longest < 50 * ONE_WAY, "{is_stop}, {near}: {longest:?}");
+    assert!(longest < 50 * ONE_WAY, "{change:?}, {near}: {longest:?}");
 
     let (leader, tick) = propose(&cluster.members, CommandBody::Tick).await;
     assert_ne!(leader, cluster.leader);
