@@ -65,7 +65,7 @@ async fn read_backlog(objects: i64, batch_bytes: usize, other_bytes: usize) -> B
     while next < objects {
         next = world.fetch(&[(0, next)]).await[0].records.next_offset.unwrap().0;
         // The client's time for a response.
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        ottla_env::delay(Duration::from_millis(1)).await;
     }
     BacklogRead {
         latencies: begin.elapsed().div_duration_f64(STORE_LATENCY),
