@@ -59,7 +59,8 @@ async fn hand_over_under_writes(change: PlannedChange, near: usize) {
         delay(Duration::from_secs(3)).await;
         let status = status(&cluster.members).await;
         let raft_id = |node: i32| {
-            status.members.iter().find(|one| one.node == Some(BrokerId(node))).unwrap().raft_id
+            let mut members = status.members.iter();
+            members.find(|member| member.node == Some(BrokerId(node))).unwrap().raft_id
         };
         let request = match change {
             PlannedChange::Stop => {
