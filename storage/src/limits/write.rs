@@ -54,6 +54,9 @@ pub const SEAL_BYTES_WORTHWHILE: usize = 1 << 20;
 /// An inline flush up to this size costs less than a PUT: so many bytes between zones have the price of one.
 pub const INLINE_FLUSH_BYTES_SMALL: usize = 50_000;
 
+/// Small flushes save up at most this many bytes for larger ones: a quarter of a second at [`INLINE_SMALL_RATE_MAX`].
+pub const INLINE_BURST_BYTES_MAX: usize = 512 << 10;
+
 /// The inline bytes per second of a broker's producers that are not known to wait. It carries one untuned Java producer of
 /// 10,000 small records a second.
 pub const INLINE_SMALL_RATE_MAX: u64 = 2 << 20;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::limits::{INLINE_QUEUE_BYTES_MAX, PIPELINE_FULL};
 use crate::write::buffer::{BatchPayload, PendingBatch};
 use crate::write::order::OrderKey;
-use crate::write::seal::route::{RoutePolicy, inline_cost};
+use crate::write::seal::route::{BurstAllowance, inline_cost};
 use crate::write::seal::shares::ShareClass;
 
 /// A batch on the inline route, with all that a buffer needs of it.
@@ -30,10 +30,11 @@ impl QueuedBatch {
         self.payload.bytes.len()
     }
 
-    fn stays_in_flush(&self, small_bytes: usize) -> bool {
+    fn stays_in_flush(&self, keeps_small: bool) -> bool {
         let is_blocked = self.pending_produces.load(Ordering::Relaxed) >= PIPELINE_FULL;
         // A buffer drops a batch that has failed.
-        self.pending.sender.is_some() && RoutePolicy::keeps(self.class, is_blocked, small_bytes)
+        self.pending.sender.is_some()
+            && (keeps_small || is_blocked || self.class != ShareClass::Small)
     }
 }
 
@@ -51,6 +52,7 @@ pub(crate) struct InlineQueue {
     /// Each list is in arrival order, and not empty.
     by_key: BTreeMap<OrderKey, Vec<QueuedBatch>>,
     cost: usize,
+    bursts: BurstAllowance,
 }
 
 impl InlineQueue {
@@ -77,7 +79,8 @@ impl InlineQueue {
     }
 
     pub(crate) fn remove_all(&mut self) -> Vec<QueuedBatch> {
-        std::mem::take(self).by_key.into_values().flatten().collect()
+        self.cost = 0;
+        std::mem::take(&mut self.by_key).into_values().flatten().collect()
     }
 
     /// Removes the batches of all keys that need not wait.
@@ -86,10 +89,10 @@ impl InlineQueue {
             self.by_key.keys().copied().filter(|key| !must_wait(*key)).collect();
         let ready: Vec<Vec<QueuedBatch>> = keys.into_iter().map(|key| self.remove(key)).collect();
         let small = ready.iter().flatten().filter(|batch| batch.class == ShareClass::Small);
-        let small_bytes = small.map(QueuedBatch::length).sum();
+        let keeps_small = self.bursts.keeps(small.map(QueuedBatch::length).sum());
         let mut sealed = SealedBatches::default();
         for batches in ready {
-            let stay = batches.iter().all(|batch| batch.stays_in_flush(small_bytes));
+            let stay = batches.iter().all(|batch| batch.stays_in_flush(keeps_small));
             let list = if stay { &mut sealed.inline } else { &mut sealed.for_buffer };
             list.extend(batches);
         }

@@ -7,7 +7,7 @@
 //! | | it is longer than an inline extent, or the inline queue is full |
 //! | | its connection has used its [share](super::shares) of the inline budget |
 //! | | its predecessor waits in a buffer: it would wait for that object anyway |
-//! | its flush is sealed | the batches that could wait are worth a PUT together, and it is one of them |
+//! | its flush is sealed | the batches that could wait are worth a PUT together, exceed the [allowance](BurstAllowance), and it is one of them |
 //! | its flush is declined | always, and the route is paused |
 
 use ottla_control_api::topic_configs::WriteClass;
@@ -17,7 +17,8 @@ use tokio::time::Instant;
 
 use super::shares::{InlineShares, ShareClaim, ShareClass};
 use crate::limits::{
-    INLINE_FLUSH_BYTES_SMALL, INLINE_PAUSE, INLINE_QUEUE_BYTES_MAX, INLINE_RESERVED_PARTS,
+    INLINE_BURST_BYTES_MAX, INLINE_FLUSH_BYTES_SMALL, INLINE_PAUSE, INLINE_QUEUE_BYTES_MAX,
+    INLINE_RESERVED_PARTS,
 };
 use crate::write::ConnectionId;
 
@@ -117,14 +118,31 @@ impl RoutePolicy {
         self.shares.claim(&claim, access.rate, now, || fits && !follows_buffer())
     }
 
-    /// Whether a batch stays in a flush whose batches of the class [`ShareClass::Small`] have `small_bytes`. `is_blocked`:
-    /// its producer sends no more before a response.
-    pub(crate) fn keeps(class: ShareClass, is_blocked: bool, small_bytes: usize) -> bool {
-        small_bytes <= INLINE_FLUSH_BYTES_SMALL || is_blocked || class != ShareClass::Small
-    }
-
     /// A flush was declined.
     pub(crate) fn pause(&mut self, now: Instant) {
         self.paused_until = Some(now + INLINE_PAUSE);
+    }
+}
+
+/// Decides whether the batches of the class [`ShareClass::Small`] stay in a flush.
+///
+/// A flush above [`INLINE_FLUSH_BYTES_SMALL`] would be cheaper as an object. But a steady producer also sends such a flush
+/// after every short delay, and then it and its successors would wait for a PUT. So each small flush earns half of its
+/// bytes for larger ones. Producers that only send in bursts earn nothing, and stay on objects.
+#[derive(Debug, Default)]
+pub(crate) struct BurstAllowance {
+    bytes: usize,
+}
+
+impl BurstAllowance {
+    /// Whether a flush keeps its `small_bytes` of that class.
+    pub(crate) fn keeps(&mut self, small_bytes: usize) -> bool {
+        if small_bytes <= INLINE_FLUSH_BYTES_SMALL {
+            self.bytes = (self.bytes + small_bytes / 2).min(INLINE_BURST_BYTES_MAX);
+            return true;
+        }
+        let Some(left) = self.bytes.checked_sub(small_bytes) else { return false };
+        self.bytes = left;
+        true
     }
 }

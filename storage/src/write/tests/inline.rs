@@ -153,6 +153,22 @@ async fn a_large_flush_is_inline_only_for_blocked_producers_and_low_latency_topi
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_steady_producer_stays_inline_through_a_burst_but_not_through_many() {
+    let world = world();
+    let send = |partitions| {
+        let batches = (0..partitions).map(|index| append_batch(partition(index), None, 15_000));
+        world.append_as(1, ms(30_000), Arc::new(AtomicU32::new(1)), None, batches.collect())
+    };
+    for _ in 0..12 {
+        assert!(all_stored(&send(1).await));
+    }
+    assert!(all_stored(&send(5).await));
+    assert!(world.store.puts().is_empty());
+    assert!(all_stored(&send(5).await));
+    assert_eq!(world.store.puts().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_need_of_its_producer_decides_the_route_of_a_batch() {
     use RouteNeed::{Bulk, Unknown, Waiting};
     use WriteClass::{LowLatency, Standard};
