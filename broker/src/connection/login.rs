@@ -32,9 +32,13 @@ pub(super) async fn pass_gate(
         }
         Err(ConnectionEnd::Unauthenticated("too many requests before the login"))
     };
+    let drained = async {
+        service.until_draining().await;
+        ottla_env::delay(limits::LOGIN_DRAIN_MAX).await;
+    };
     tokio::select! {
         biased;
-        () = service.until_draining() => return Err(ConnectionEnd::Drained),
+        () = drained => return Err(ConnectionEnd::Drained),
         () = ticket.evicted() => return Err(ConnectionEnd::Evicted),
         () = sleep_until(ticket.deadline) => return Err(ConnectionEnd::LoginTimedOut),
         done = exchange => done?,

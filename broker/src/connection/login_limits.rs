@@ -5,6 +5,9 @@ use std::time::Duration;
 /// The time from accepting a connection to the end of its login. A client needs four round trips.
 pub(super) const LOGIN_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// A draining broker gives a login this long to finish. Clients report a login that is cut as a failed authentication.
+pub(super) const LOGIN_DRAIN_MAX: Duration = Duration::from_secs(1);
+
 /// The length of a frame of a login. Real ones have some hundred bytes.
 pub(super) const LOGIN_FRAME_BYTES_MAX: usize = 8 << 10;
 

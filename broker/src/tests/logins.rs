@@ -185,6 +185,26 @@ async fn before_the_login_only_few_and_short_requests_of_a_login_are_answered() 
     assert_eq!(closed("login_timeout"), 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_draining_broker_lets_a_login_finish_and_closes_a_silent_connection() {
+    let _network = ottla_test_kit::TestNetwork::default().enter();
+    let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
+    let mut silent = world.client().await;
+    let mut client = world.client().await;
+    assert_eq!(client.call(1, &handshake("PLAIN")).await.error_code, 0);
+    let service = world.broker.service().clone();
+    let login = async {
+        service.until_draining().await;
+        ottla_env::delay(std::time::Duration::from_millis(100)).await;
+        let request = SaslAuthenticateRequest::default().with_auth_bytes("\0root\0root's".into());
+        client.call(2, &request).await.error_code
+    };
+    let (_, error_code) = tokio::join!(world.broker.drain(), login);
+    assert_eq!(error_code, 0);
+    assert!(client.sees_the_end().await && silent.sees_the_end().await);
+    assert_eq!(world.metrics.kafka.connections_closed.with(["login_timeout"]).get(), 0);
+}
+
 #[tokio::test]
 async fn silent_connections_give_their_places_to_clients_that_log_in() {
     let few = |options: &mut BrokerOptions, _: &mut _| options.edge.connections_max = 4;
