@@ -189,7 +189,7 @@ async fn before_the_login_only_few_and_short_requests_of_a_login_are_answered() 
 async fn a_draining_broker_lets_a_login_finish_and_closes_a_silent_connection() {
     let _network = ottla_test_kit::TestNetwork::default().enter();
     let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
-    let mut silent = world.client().await;
+    let silent = world.client().await;
     let mut client = world.client().await;
     assert_eq!(client.call(1, &handshake("PLAIN")).await.error_code, 0);
     let service = world.broker.service().clone();
