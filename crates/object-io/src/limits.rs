@@ -298,3 +298,16 @@ const _: () = assert!(
     "a request that waits for credentials has time left for itself"
 );
 const _: () = assert!(READ_PAUSE_FIRST.as_nanos() <= READ_PAUSE_MAX.as_nanos());
+
+/// The bytes that an HTTPS connection to the store receives at once. They are decrypted and copied while they are in the
+/// processor's cache.
+pub const HTTPS_READ_BYTES: usize = 256 << 10;
+
+/// The silence before such a connection probes its peer, and between two probes.
+pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The probes without an answer that end it.
+pub const KEEPALIVE_PROBES: u32 = 3;
+
+/// Shorter buffers are not pooled. The allocator uses their memory again by itself.
+pub const POOLED_BYTES_MIN: usize = 128 << 10;

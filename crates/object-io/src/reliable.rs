@@ -135,7 +135,9 @@ impl ReliableStore {
         cause: ReadCause,
     ) -> Result<Bytes, StoreError> {
         let mut first = pin!(self.read_once(key, range.clone(), cause));
-        let Some(hedge_after) = self.hedge_after else { return first.await };
+        // No client waits for a merge, and its reads are slow when the store is busy.
+        let hedge_after = self.hedge_after.filter(|_| cause != ReadCause::Merge);
+        let Some(hedge_after) = hedge_after else { return first.await };
         let mebibytes = range.end.saturating_sub(range.start) >> 20;
         let transfer = HEDGE_AFTER_PER_MIB.saturating_mul(mebibytes.try_into().unwrap_or(u32::MAX));
         if let Ok(done) = timeout(hedge_after.saturating_add(transfer), &mut first).await {

@@ -6,13 +6,13 @@
 //! * [`Certificates`] holds the content of the PEM files and follows their changes. Each handshake uses the
 //!   newest content. An open connection never notices a renewal.
 //! * An [`Acceptor`] serves the handshakes of one port, within bounds on time, bytes and rate.
-//! * A [`Connector`] opens connections.
+//! * A [`Connector`] opens connections, and a [`WebConnector`] those to an object store.
 //! * [`PrincipalRules`] map the subject of a [`PeerCertificate`] to a principal.
 //!
 //! A secured socket keeps written bytes until they are flushed.
 //!
-//! Sessions are not resumed. Kafka's connections last long, and a resumed session would skip the checks of the
-//! client's certificate.
+//! Only a [`WebConnector`] resumes sessions. Kafka's connections last long, and a resumed session would skip the checks of
+//! the client's certificate.
 
 mod certificates;
 mod files;
@@ -30,7 +30,7 @@ pub use certificates::{Certificates, Invalidity};
 pub use files::{CertificateError, TlsFiles, TlsPem, pem};
 pub use handshake::{
     AcceptOptions, Accepted, Acceptor, Connector, HandshakeError, Secured, ServerCheck,
-    looks_like_tls,
+    WebConnector, looks_like_tls,
 };
 pub use limits::CONNECTION_BYTES;
 pub use ottla_model::ClientAuth;

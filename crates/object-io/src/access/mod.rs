@@ -10,6 +10,8 @@
 
 #[cfg(feature = "cloud")]
 mod azure;
+#[cfg(feature = "cloud")]
+mod direct_https;
 mod endpoint;
 #[cfg(feature = "cloud")]
 mod google;

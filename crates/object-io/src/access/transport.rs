@@ -4,12 +4,15 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use hyper_util::client::proxy::matcher::Matcher;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
 use object_store::{Certificate, ClientOptions};
+use ottla_tls::WebConnector;
 
+use super::direct_https::DirectHttps;
 use super::error_chain;
 use super::variables::{CloudVariables, NO_FILE_NAME, NamedValue, is_content, read_text};
 use crate::advice::NO_CERTIFICATES;
@@ -25,10 +28,17 @@ pub(crate) struct Transport {
     tls_problem: Option<Arc<str>>,
 }
 
+/// A PEM file with authorities.
+#[derive(Clone, Default)]
+struct CaBundle {
+    text: String,
+    certificates: Vec<Certificate>,
+}
+
 /// The authorities that connections trust, and the schemes that they allow.
 pub(super) struct ConnectionPolicy {
     /// Authorities besides the machine's.
-    bundle: Result<Vec<Certificate>, String>,
+    bundle: Result<CaBundle, String>,
     /// A variable that replaces the machine's authorities.
     replaced_by: Option<NamedValue>,
     allow_http: bool,
@@ -44,12 +54,12 @@ impl ConnectionPolicy {
         let read = |NamedValue { origin, value }| {
             let text = read_text(&variables.path(&value)).map_err(|e| format!("{origin}: {e}"))?;
             match Certificate::from_pem_bundle(text.as_bytes()) {
-                Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+                Ok(certificates) if !certificates.is_empty() => Ok(CaBundle { text, certificates }),
                 _ => Err(format!("{origin}: {value} has no certificates in PEM format")),
             }
         };
         Self {
-            bundle: bundle.map_or(Ok(Vec::new()), read),
+            bundle: bundle.map_or(Ok(CaBundle::default()), read),
             replaced_by: variables.first(&["SSL_CERT_FILE", "SSL_CERT_DIR"]),
             allow_http,
         }
@@ -63,10 +73,15 @@ impl ConnectionPolicy {
         let options = ClientOptions::new().with_allow_http(self.allow_http);
         let options = options.with_connect_timeout(CONNECT_TIMEOUT).with_timeout(WRITE_TIME_MAX);
         let transport = self.connect(options)?;
-        match &transport.tls_problem {
-            Some(problem) if address.starts_with("https:") => Err(problem.to_string()),
-            _ => Ok(transport),
+        if !address.starts_with("https:") {
+            return Ok(transport);
         }
+        if let Some(problem) = &transport.tls_problem {
+            return Err(problem.to_string());
+        }
+        let tls = WebConnector::new(&self.bundle.as_ref()?.text);
+        let tls = tls.map_err(|error| format!("cannot set up TLS: {error}"))?;
+        Ok(transport.wrapped(|usual| DirectHttps::new(tls, Matcher::from_system(), usual)))
     }
 
     /// Connections to a cloud's service that issues credentials.
@@ -85,7 +100,7 @@ impl ConnectionPolicy {
 
     fn connect(&self, options: ClientOptions) -> Result<Transport, String> {
         let connect = |options: &ClientOptions| ReqwestConnector::default().connect(options);
-        let trusting = self.bundle.clone().and_then(|bundle| {
+        let trusting = self.bundle.clone().and_then(|CaBundle { certificates: bundle, .. }| {
             let has_bundle = !bundle.is_empty();
             let add = ClientOptions::with_root_certificate;
             connect(&bundle.into_iter().fold(options.clone(), add)).map_err(

@@ -16,7 +16,7 @@ use object_store::{
 use super::classify::classify;
 use crate::limits::{LIST_ENTRIES_MAX, WHOLE_OBJECT_BYTES_MAX};
 use crate::url::is_key;
-use crate::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use crate::{ListedObject, Payload, PooledBuffer, PutResult, ReadCause, Store, StoreError};
 
 /// Sees the head of each successful read.
 type ReadObserver = Arc<dyn Fn(&GetResult) + Send + Sync>;
@@ -72,6 +72,21 @@ pub(super) fn checked_path(key: &str) -> Result<Path, StoreError> {
     Path::parse(key).map_err(|e| invalid(e.to_string()))
 }
 
+/// The body of a response, which should have `length` bytes. It is copied into a pooled buffer as it arrives: a
+/// chunk would keep the whole buffer of its connection in memory.
+async fn receive(path: &Path, found: GetResult, length: u64) -> Result<Bytes, StoreError> {
+    let mut chunks = found.into_stream().map_err(|error| classify(path, &error));
+    let mut buffer = PooledBuffer::new(length as usize);
+    while let Some(chunk) = chunks.try_next().await? {
+        if chunk.len() > buffer.room() {
+            let reason = format!("received more than the {length} requested bytes");
+            return Err(StoreError::Unavailable { key: path.to_string(), reason });
+        }
+        buffer.put(&chunk);
+    }
+    Ok(buffer.freeze())
+}
+
 #[async_trait]
 impl Store for ClientStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
@@ -102,15 +117,16 @@ impl Store for ClientStore {
             return Ok(Bytes::new());
         }
         let path = checked_path(key)?;
-        let (range, end) = (GetRange::Bounded(range.clone()), range.end);
-        let options = GetOptions { range: Some(range), ..GetOptions::default() };
+        let length = range.end - range.start;
+        let end = range.end;
+        let options = GetOptions { range: Some(GetRange::Bounded(range)), ..GetOptions::default() };
         let found = self.client.get_opts(&path, options).await.map_err(|e| classify(&path, &e))?;
         (self.observer)(&found);
         if found.meta.size < end {
             let reason = format!("it ends at byte {}, before byte {end}", found.meta.size);
             return Err(StoreError::Corrupt { key: key.to_owned(), reason });
         }
-        found.bytes().await.map_err(|e| classify(&path, &e))
+        receive(&path, found, length).await
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
@@ -122,7 +138,7 @@ impl Store for ClientStore {
             return Err(StoreError::Invalid { key: key.to_owned(), reason });
         }
         let size = found.meta.size;
-        let bytes = found.bytes().await.map_err(|e| classify(&path, &e))?;
+        let bytes = receive(&path, found, size).await?;
         if bytes.len() as u64 != size {
             let reason = format!("received only {} of {size} bytes", bytes.len());
             return Err(StoreError::Unavailable { key: key.to_owned(), reason });

@@ -10,6 +10,7 @@ mod plain;
 mod records;
 mod turns;
 mod verifier;
+mod web;
 
 use std::sync::{Arc, LazyLock};
 
@@ -21,6 +22,7 @@ pub use acceptor::{AcceptOptions, Accepted, Acceptor};
 pub use connector::{Connector, ServerCheck};
 pub use error::HandshakeError;
 pub use records::looks_like_tls;
+pub use web::WebConnector;
 
 use crate::x509::PeerCertificate;
 use records::HandshakeRecords;

@@ -6,6 +6,7 @@ mod addresses;
 mod amazon;
 mod azure;
 mod google;
+mod https;
 mod mistakes;
 
 use std::fs;

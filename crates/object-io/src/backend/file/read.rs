@@ -6,17 +6,16 @@
 
 use std::fs::File;
 use std::io;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
 use bytes::Bytes;
-use rustix::buffer::spare_capacity;
 
 use super::{SECTOR_BYTES, set_direct};
+use crate::PooledBuffer;
 use crate::limits::DIRECT_BYTES_MIN;
 
-/// Reads the bytes of a range; fewer if the file is shorter. The system fills uninitialised memory,
-/// so no byte is written twice.
+/// Reads the bytes of a range; fewer if the file is shorter.
 pub(super) fn read(path: &Path, range: Range<u64>) -> io::Result<Bytes> {
     let length = range.end.saturating_sub(range.start);
     let file = File::open(path)?;
@@ -25,32 +24,26 @@ pub(super) fn read(path: &Path, range: Range<u64>) -> io::Result<Bytes> {
     {
         return Ok(bytes);
     }
-    let mut bytes = Vec::with_capacity(to_usize(length)?);
-    fill(&file, &mut bytes, to_usize(length)?, range.start)?;
-    // The capacity may be larger than requested, and is filled.
-    bytes.truncate(to_usize(length)?);
-    Ok(bytes.into())
+    let length = to_usize(length)?;
+    let mut buffer = PooledBuffer::new(length);
+    fill(&file, &mut buffer, length..=length, range.start)?;
+    Ok(buffer.freeze())
 }
 
 /// Reads whole sectors into aligned memory, and returns the range in it. `None` if the file system
-/// or the memory does not allow it.
+/// does not allow it.
 fn read_direct(file: &File, range: &Range<u64>) -> io::Result<Option<Bytes>> {
     let sector = SECTOR_BYTES as u64;
     let from = range.start - range.start % sector;
     let span = to_usize(range.end.next_multiple_of(sector) - from)?;
-
-    let mut memory: Vec<u8> = Vec::with_capacity(span + SECTOR_BYTES);
-    let start = memory.as_ptr().align_offset(SECTOR_BYTES).min(SECTOR_BYTES);
-    memory.resize(start, 0);
-    // The capacity must also be whole sectors. Allocators shrink in place.
-    memory.shrink_to(start + span);
-    let aligned = memory.as_ptr().align_offset(SECTOR_BYTES) == start;
-    if !aligned || memory.capacity() != start + span || set_direct(file, true).is_err() {
+    if set_direct(file, true).is_err() {
         return Ok(None);
     }
-    let first = start + to_usize(range.start - from)?;
-    let last = start + to_usize(range.end - from)?;
-    match fill(file, &mut memory, last, from) {
+    let mut buffer = PooledBuffer::new(span + SECTOR_BYTES);
+    let start = buffer.unfilled().as_ptr().addr().wrapping_neg() % SECTOR_BYTES;
+    buffer.advance(start);
+    let needed = to_usize(range.end - from)?;
+    match fill(file, &mut buffer, needed..=span, from) {
         Ok(()) => {}
         // This also happens when the file ends within a sector of the range.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -59,19 +52,28 @@ fn read_direct(file: &File, range: &Range<u64>) -> io::Result<Option<Bytes>> {
         }
         Err(error) => return Err(error),
     }
-    let bytes = Bytes::from(memory);
-    Ok(Some(bytes.slice(first.min(bytes.len())..last.min(bytes.len()))))
+    let first = start + to_usize(range.start - from)?;
+    let bytes = buffer.freeze();
+    Ok(Some(bytes.slice(first.min(bytes.len())..(start + needed).min(bytes.len()))))
 }
 
-/// Reads from a position of the file into the spare capacity of `bytes`, until they have at least
-/// `length` bytes or the file ends.
-fn fill(file: &File, bytes: &mut Vec<u8>, length: usize, from: u64) -> io::Result<()> {
-    let before = bytes.len();
-    while bytes.len() < length {
-        let at = from + (bytes.len() - before) as u64;
-        match rustix::io::pread(file, spare_capacity(bytes), at) {
+/// Appends a number of bytes within `lengths` from a position of the file; fewer if the file ends.
+fn fill(
+    file: &File,
+    buffer: &mut PooledBuffer,
+    lengths: RangeInclusive<usize>,
+    from: u64,
+) -> io::Result<()> {
+    let mut done = 0;
+    while done < *lengths.start() {
+        let room = &mut buffer.unfilled()[..lengths.end() - done];
+        match rustix::io::pread(file, room, from + done as u64) {
             Ok(0) => break,
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Ok(bytes) => {
+                buffer.advance(bytes);
+                done += bytes;
+            }
+            Err(rustix::io::Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
     }
