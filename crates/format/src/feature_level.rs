@@ -147,6 +147,9 @@ pub const COMMAND_WINDOW_FROM: FeatureLevel = FeatureLevel(16);
 /// A controller that knows this level reads the last piece of the archive in the loan of a lease.
 pub const LENT_PIECE_FROM: FeatureLevel = FeatureLevel(16);
 
+/// A broker that knows this level serves parts of blocks to the others of its zone.
+pub const BLOCK_PARTS_FROM: FeatureLevel = FeatureLevel(16);
+
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.
 pub fn of_version(levels: &[FeatureLevel], version: u8) -> Option<FeatureLevel> {

@@ -20,7 +20,8 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use super::growing_reads::{GrowingReads, RequestedBlocks};
-use super::{Block, BlockKey, BlockSource, Cache, ReadClass, block_ranges};
+use super::part_reader::PartRequests;
+use super::{Block, BlockKey, BlockSource, Cache, PartKey, ReadClass, block_ranges};
 use crate::limits::{
     BLOCK_BYTES, BLOCKS_PER_READ_MAX, CATCH_UP_READS_MAX, FREE_BLOCKS_PER_READ_MAX,
     MERGED_BLOCKS_PER_READ_MAX, OWNED_BLOCKS, TAIL_READS_MAX,
@@ -51,6 +52,7 @@ struct BlockReaderInner {
     /// must not wait in catch-up's queue.
     in_flight: Mutex<ReadsInFlight>,
     growing: GrowingReads,
+    part_requests: PartRequests,
 }
 
 /// The object and the purpose of a read.
@@ -79,6 +81,7 @@ impl BlockReader {
             tail_reads: Semaphore::new(TAIL_READS_MAX),
             catch_up_reads: Semaphore::new(CATCH_UP_READS_MAX),
             in_flight: Mutex::default(),
+            part_requests: PartRequests::default(),
         }))
     }
 
@@ -87,8 +90,20 @@ impl BlockReader {
         &self.0.cache
     }
 
-    /// Notes that the read with this block is completely served.
-    pub fn demote(&self, key: &BlockKey) {
+    pub(super) fn zone(&self) -> Option<&ZonePeers> {
+        self.0.zone.as_ref()
+    }
+
+    pub(super) fn metrics(&self) -> &Metrics {
+        &self.0.metrics
+    }
+
+    pub(super) fn part_requests(&self) -> &PartRequests {
+        &self.0.part_requests
+    }
+
+    /// Notes that the read with these bytes is completely served.
+    pub fn demote(&self, key: &PartKey) {
         self.0.cache.demote(key);
         if !self.0.store.charges_for_requests() {
             self.0.cache.release_served();
@@ -97,6 +112,9 @@ impl BlockReader {
 
     /// Whether a read of catch-up has requested the block, and has not ended.
     pub fn is_in_flight(&self, key: &BlockKey) -> bool {
+        if self.has_requested_part(key) {
+            return true;
+        }
         let in_flight = self.lock_in_flight();
         let sources = [BlockSource::Store, BlockSource::Owner];
         sources.iter().any(|source| in_flight.contains_key(&(*source, ReadClass::CatchUp, *key)))
@@ -275,13 +293,13 @@ impl BlockReader {
     ) -> BlockRead {
         let reader = self.clone();
         let ReadOf { object, class, cause } = *read;
-        let request = BlocksRequest { object: object.clone(), blocks, class };
+        let request = BlocksRequest { object: object.clone(), blocks, class, parts: Vec::new() };
         let in_flight = self.guard(read, BlockSource::Owner, &request.blocks);
         async move {
             if let Some(zone) = &reader.0.zone
-                && let Some(bytes) = zone.read(&owner, &request).await
+                && let Some([bytes]) = zone.read(&owner, &request).await.as_deref()
             {
-                return Ok(in_flight.insert(&bytes));
+                return Ok(in_flight.insert(bytes));
             }
             let BlocksRequest { object, blocks, .. } = request;
             match reader.read_own(&object, blocks, class, cause).await {

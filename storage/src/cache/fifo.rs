@@ -14,6 +14,8 @@ pub(crate) struct Fifo<K, V> {
     next_demoted: u64,
     bytes: usize,
     demoted_bytes: usize,
+    /// The bytes of all values that were ever added.
+    added: u64,
 }
 
 /// The order of the first value. Demoted values come before it.
@@ -25,6 +27,7 @@ struct FifoEntry<V> {
     bytes: usize,
     order: u64,
     pushed: Instant,
+    added_before: u64,
 }
 
 impl<K: Ord + Copy, V> Fifo<K, V> {
@@ -36,6 +39,7 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
             next_demoted: 0,
             bytes: 0,
             demoted_bytes: 0,
+            added: 0,
         }
     }
 
@@ -44,13 +48,21 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
         self.bytes
     }
 
-    /// Bytes of the values that were added within this time. No value may be demoted.
+    /// Bytes of the values that were added within this time, not less. No value may be demoted.
     pub(crate) fn bytes_added_within(&self, time: Duration) -> usize {
-        let newest_first = self.order.values().rev().map(|key| &self.entries[key]);
-        newest_first
-            .take_while(|entry| entry.pushed.elapsed() < time)
-            .map(|entry| entry.bytes)
-            .sum()
+        let first_from =
+            |order| self.order.range(order..).next().map(|(_, key)| &self.entries[key]);
+        // There can be very many values, so this bisects their order.
+        let mut candidates = FIRST..self.next;
+        while !candidates.is_empty() {
+            let middle = candidates.start.midpoint(candidates.end);
+            match first_from(middle) {
+                Some(entry) if entry.pushed.elapsed() >= time => candidates.start = middle + 1,
+                _ => candidates.end = middle,
+            }
+        }
+        let added = first_from(candidates.start).map_or(0, |first| self.added - first.added_before);
+        added.min(self.bytes as u64) as usize
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -75,7 +87,10 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
         self.remove(&key);
         let order = self.next;
         self.next += 1;
-        self.entries.insert(key, FifoEntry { value, bytes, order, pushed: Instant::now() });
+        let entry =
+            FifoEntry { value, bytes, order, pushed: Instant::now(), added_before: self.added };
+        self.added += bytes as u64;
+        self.entries.insert(key, entry);
         self.order.insert(order, key);
         self.bytes += bytes;
     }
@@ -123,5 +138,24 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
         self.bytes -= entry.bytes;
         self.demoted_bytes -= if entry.order < FIRST { entry.bytes } else { 0 };
         Some(entry)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_bytes_of_recent_values_are_found_among_evicted_and_older_ones() {
+        let mut fifo = Fifo::new();
+        let within = |fifo: &Fifo<u32, ()>, ms| fifo.bytes_added_within(Duration::from_millis(ms));
+        assert_eq!(within(&fifo, 1_000), 0);
+        for key in 0..100 {
+            fifo.push(key, (), 10);
+            ottla_env::delay(Duration::from_secs(1)).await;
+        }
+        fifo.pop();
+        fifo.remove(&50);
+        assert_eq!([500, 1_500, 30_500, 200_000].map(|ms| within(&fifo, ms)), [0, 10, 300, 980]);
     }
 }

@@ -33,14 +33,18 @@ mod block_reader;
 mod cached_reads;
 mod fifo;
 mod growing_reads;
+mod part;
+mod part_reader;
 #[cfg(test)]
 mod tests;
 mod written;
 
 pub use block::{Block, BlockSource, ReadBuffer};
 pub use block_reader::BlockReader;
+pub use part::PartKey;
 pub use written::WrittenObject;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -60,6 +64,8 @@ use crate::limits::{
 use crate::write::WrittenObjects;
 
 pub(crate) use fifo::Fifo;
+pub(crate) use part::ReadRange;
+pub(crate) use part_reader::OwnedParts;
 
 /// The class of a read. It selects the part of the cache and the budget of store requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -229,6 +235,17 @@ impl Cache {
             || state.catch_up.block(key).is_some()
     }
 
+    /// A part that was received by itself.
+    pub fn part(&self, key: &PartKey) -> Option<Arc<Block>> {
+        let state = self.lock();
+        state.tail.part(key).or_else(|| state.catch_up.part(key)).cloned()
+    }
+
+    /// Whether a part can be had without a request, by itself or in its block.
+    pub fn contains_part(&self, key: &PartKey) -> bool {
+        self.contains(&key.block()) || self.part(key).is_some()
+    }
+
     /// Bytes in the cache, overhead included.
     pub fn bytes(&self) -> usize {
         self.lock().bytes()
@@ -263,8 +280,9 @@ impl Cache {
         self.report(&state);
     }
 
-    /// Makes a completely served read of catch-up the next to be evicted; `key` is any of its blocks.
-    pub fn demote(&self, key: &BlockKey) {
+    /// Makes a completely served read of catch-up the next to be evicted; `key` is the part that it has
+    /// loaded, or is in any of its blocks.
+    pub fn demote(&self, key: &PartKey) {
         self.lock().catch_up.demote(key);
     }
 
@@ -281,6 +299,17 @@ impl Cache {
             ReadClass::Tail => state.tail.push(first, blocks),
             ReadClass::CatchUp => state.catch_up.push(first, blocks),
         }
+        state.shrink();
+        self.report(&state);
+    }
+
+    fn insert_parts(&self, parts: &BTreeMap<PartKey, Arc<Block>>, class: ReadClass) {
+        let mut state = self.lock();
+        let reads = match class {
+            ReadClass::Tail => &mut state.tail,
+            ReadClass::CatchUp => &mut state.catch_up,
+        };
+        parts.iter().for_each(|(key, part)| reads.push_part(*key, Arc::clone(part)));
         state.shrink();
         self.report(&state);
     }

@@ -223,7 +223,8 @@ async fn completely_served_blocks_are_evicted_first() {
     let second = world.cache.block(&key(1)).unwrap();
     assert!(!second.add_served(BLOCK_BYTES / 2));
     assert!(second.add_served(BLOCK_BYTES / 2 - 100), "a header and a footer are never served");
-    world.cache.demote(&key(1));
+    let start = key(1).block * BLOCK_BYTES;
+    world.cache.demote(&super::PartKey { object: key(1).object, start, end: start + 1 });
     let more = world.object(4, BLOCK_BYTES).await;
     world.read(&more, 0..1, ReadClass::CatchUp).await;
     let held: Vec<u64> = (0..5).filter(|seq| world.cache.block(&key(*seq)).is_some()).collect();

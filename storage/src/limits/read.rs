@@ -20,6 +20,14 @@ pub const RECENT_EXTENTS_MAX: usize = 131_072;
 /// Fetches that are further behind query the control plane.
 pub const RECENT_EXTENTS_INLINE_BYTES_MAX: usize = 32 << 20;
 
+/// Older extents that the view keeps from the answers of controllers: 13 MB, and four of the longest answers.
+pub const KEPT_EXTENTS_MAX: usize = 65_536;
+
+/// The time for which it keeps them. Their consumer then finds the objects of merges that have happened meanwhile.
+pub const KEPT_PAGE_LIFE: Duration = Duration::from_secs(30);
+
+const _: () = assert!(KEPT_PAGE_LIFE.as_secs() <= super::RECENT_EXTENT_LIFE.as_secs());
+
 /// Size of a recent extent in the view, with its share of its object's description. For the metric.
 pub const VIEW_EXTENT_BYTES: usize = 200;
 
@@ -102,6 +110,9 @@ pub const WRITTEN_PIECE_BYTES_MIN: usize = 16 << 10;
 /// Size of a cache entry besides its bytes: keys, reference counts, list entries.
 pub const CACHE_ENTRY_OVERHEAD_BYTES: usize = 256;
 
+/// The same for a part of a block, which shares nothing with others.
+pub const CACHE_PART_OVERHEAD_BYTES: usize = 640;
+
 /// Verified ranges that a block remembers. Touching ranges become one, so a block that is read in order has one. A
 /// block read in more pieces is partly verified again.
 pub const VERIFIED_RANGES_MAX: usize = 64;
@@ -129,6 +140,16 @@ pub const OWNER_LOAD_TIME_MAX: Duration = Duration::from_millis(1_500);
 
 /// Time in which nothing is asked of an owner that failed. The session of a broker that was killed ends within it.
 pub const OWNER_LEFT_ASIDE: Duration = Duration::from_secs(10);
+
+/// Parts of blocks in one request to their owner: about 50 KB. An object of a broker rarely has more extents.
+pub const REQUEST_PARTS_MAX: usize = 16_384;
+
+/// While a request for parts of some blocks is in flight, further fetches gather theirs for this time. A commit wakes all
+/// consumers at once, and they then need few requests.
+pub const PARTS_GATHERED_FOR: Duration = Duration::from_millis(1);
+
+/// An owner joins shorter pieces of a reply.
+pub const PEER_PIECE_BYTES_MIN: usize = 64 << 10;
 
 /// Objects with damaged blocks that are remembered, 100 bytes each.
 pub const DAMAGED_OBJECTS_MAX: usize = 1_024;
@@ -163,8 +184,17 @@ pub const TAIL_READS_MAX: usize = 64;
 /// and three quarters of the requests are left for the tail.
 pub const CATCH_UP_READS_MAX: usize = 16;
 
-/// Queries to the control plane's leader that one fetch has in flight.
-pub const LEADER_QUERIES_MAX: usize = 16;
+/// Partitions in one query for extents: about 100 KB.
+pub const QUERIED_PARTITIONS_MAX: usize = 4_096;
+
+/// The bytes of records that one query locates for later fetches, over all its partitions.
+pub const LOCATED_AHEAD_BYTES: u64 = 256 << 20;
+
+/// A fetch locates older records for two responses, and for so many bytes more. Its read-ahead needs those.
+pub const LOCATED_SPARE_BYTES: u64 = 16 << 20;
+
+/// Reads of the indexes of long extents that one fetch has in flight.
+pub const INDEX_READS_MAX: usize = 16;
 
 /// Time-out of a query to the control plane's leader. The client's next fetch repeats it.
 pub const LEADER_QUERY_TIME_MAX: Duration = Duration::from_secs(5);
@@ -274,3 +304,6 @@ const _: () = assert!(
 
 /// The moved cursors of share groups that wait for their reader. A dropped one delays a fetch until its next query.
 pub const MOVED_CURSORS_MAX: usize = 1_024;
+
+/// Queries to the control plane's leader that one fetch has in flight.
+pub const LEADER_QUERIES_MAX: usize = 16;

@@ -90,7 +90,11 @@ impl Reader {
         if !is_merged || extent.length() < INDEXED_EXTENT_BYTES_MIN {
             return Ok(None);
         }
-        let whole = ReadRange { object: Arc::clone(object), bytes: extent.positions() };
+        let whole = ReadRange {
+            object: Arc::clone(object),
+            bytes: extent.positions(),
+            extent: extent.positions(),
+        };
         if self.objects.missing_blocks(&whole).next().is_none() {
             return Ok(None);
         }

@@ -134,7 +134,11 @@ impl ExtentRead {
     /// the extent holds its bytes by value.
     pub fn object_range(&self, positions: Range<u64>) -> Option<ReadRange> {
         let object = self.extent.object().filter(|_| !positions.is_empty())?;
-        Some(ReadRange { object: Arc::clone(object), bytes: positions })
+        Some(ReadRange {
+            object: Arc::clone(object),
+            bytes: positions,
+            extent: self.extent.positions(),
+        })
     }
 
     /// The range to read from the object.

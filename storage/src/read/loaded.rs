@@ -9,7 +9,7 @@ use ottla_control_api::view::{Extent, ExtentBytes, ObjectRef};
 use ottla_model::ObjectName;
 use ottla_object_io::StoreError;
 
-use crate::cache::{Block, BlockKey, ReadBuffer, WrittenObject};
+use crate::cache::{Block, BlockKey, PartKey, ReadBuffer, WrittenObject};
 use crate::limits::BLOCK_BYTES;
 
 /// The loaded objects of a pass. They stay in memory when the cache evicts them meanwhile.
@@ -21,8 +21,20 @@ pub(super) struct LoadedObjects(pub BTreeMap<ObjectName, LoadedObject>);
 pub(super) struct LoadedObject {
     pub written: Option<Arc<WrittenObject>>,
     pub blocks: BTreeMap<u64, Arc<Block>>,
+    /// Parts of other blocks, by their positions.
+    pub parts: BTreeMap<(u64, u64), Arc<Block>>,
     /// Why blocks are missing.
     pub error: Option<StoreError>,
+}
+
+/// The bytes that a range has in one block.
+pub(super) struct HeldBytes<'a> {
+    /// The whole block, or a part of it.
+    pub block: &'a Block,
+    /// The position of that in the object.
+    pub start: u64,
+    /// The positions of the range's bytes in `block`.
+    pub within: Range<u64>,
 }
 
 /// The loaded bytes of one extent.
@@ -49,12 +61,17 @@ impl LoadedObjects {
         }
     }
 
+    pub fn add_part(&mut self, key: PartKey, part: Arc<Block>) {
+        self.0.entry(key.object).or_default().parts.insert((key.start, key.end), part);
+    }
+
     /// Adds the objects of another load.
     pub fn merge(&mut self, other: LoadedObjects) {
         for (name, other) in other.0 {
             let object = self.0.entry(name).or_default();
             object.written = object.written.take().or(other.written);
             object.blocks.extend(other.blocks);
+            object.parts.extend(other.parts);
             object.error = object.error.take().or(other.error);
         }
     }
@@ -92,8 +109,8 @@ impl LoadedExtent<'_> {
     /// Marks a range as verified.
     pub fn mark_verified(self, range: &Range<u64>) {
         if let Self::Object(object) = self {
-            for (block, part) in object.parts(range) {
-                block.mark_verified(part);
+            for held in object.held(range).flatten() {
+                held.block.mark_verified(held.within);
             }
         }
     }
@@ -102,50 +119,54 @@ impl LoadedExtent<'_> {
 impl LoadedObject {
     /// The buffers of the blocks that hold a range; none when the written object serves it.
     pub fn buffers(&self, range: &Range<u64>) -> impl Iterator<Item = &Arc<ReadBuffer>> {
-        let blocks = if self.is_written(range) { 0..0 } else { BlockKey::covering(range) };
-        blocks.filter_map(|number| self.blocks.get(&number).map(|block| block.buffer()))
+        let range = if self.is_written(range) { 0..0 } else { range.clone() };
+        self.held(&range).flatten().map(|held| held.block.buffer())
     }
 
-    fn pieces(&self, range: &Range<u64>) -> (Vec<Bytes>, Option<StoreError>) {
+    /// The bytes of a range from its start on, as far as they are loaded. Then the error of the store, if there was one.
+    pub fn pieces(&self, range: &Range<u64>) -> (Vec<Bytes>, Option<StoreError>) {
         if let Some(pieces) = self.written.as_ref().and_then(|written| written.pieces(range)) {
             return (pieces, None);
         }
         let mut pieces = Vec::new();
-        for number in BlockKey::covering(range) {
-            let piece = self.blocks.get(&number).and_then(|block| {
-                let part = part_of(range, number, block);
-                (part.start <= part.end)
-                    .then(|| block.bytes().slice(part.start as usize..part.end as usize))
-            });
-            match piece {
-                Some(piece) => pieces.push(piece),
-                None => return (pieces, self.error.clone()),
-            }
+        for held in self.held(range) {
+            let Some(HeldBytes { block, within, .. }) = held else {
+                return (pieces, self.error.clone());
+            };
+            pieces.push(block.bytes().slice(within.start as usize..within.end as usize));
         }
         (pieces, None)
     }
 
     /// Bytes that this broker wrote were verified when they were received.
     fn is_verified(&self, range: &Range<u64>) -> bool {
-        self.is_written(range) || self.parts(range).all(|(block, part)| block.is_verified(&part))
+        self.is_written(range)
+            || self.held(range).flatten().all(|held| held.block.is_verified(&held.within))
     }
 
     fn is_written(&self, range: &Range<u64>) -> bool {
         self.written.as_ref().is_some_and(|written| range.end <= written.size())
     }
 
-    /// The loaded blocks that hold a range, each with the part of the range in it.
-    fn parts(&self, range: &Range<u64>) -> impl Iterator<Item = (&Block, Range<u64>)> {
-        BlockKey::covering(range).filter_map(move |number| {
-            let block = self.blocks.get(&number)?;
-            Some((&**block, part_of(range, number, block)))
+    /// The bytes of a range in each of its blocks; `None` where they are not loaded. The range is within one extent, or its
+    /// blocks are whole.
+    pub fn held<'a>(
+        &'a self,
+        range: &Range<u64>,
+    ) -> impl Iterator<Item = Option<HeldBytes<'a>>> + use<'a> {
+        let Range { start: from, end: until } = *range;
+        BlockKey::covering(range).map(move |number| {
+            let from = from.max(number * BLOCK_BYTES);
+            let until = until.min((number + 1) * BLOCK_BYTES);
+            let (start, block) = match self.blocks.get(&number) {
+                Some(block) => (number * BLOCK_BYTES, block),
+                None => {
+                    let ((start, end), part) = self.parts.range(..=(from, u64::MAX)).next_back()?;
+                    (until <= *end).then_some((*start, part))?
+                }
+            };
+            let within = from - start..(until - start).min(block.bytes().len() as u64);
+            (within.start <= within.end).then_some(HeldBytes { block, start, within })
         })
     }
-}
-
-/// The part of a block that lies in a range of its object, as positions in the block.
-pub(super) fn part_of(range: &Range<u64>, number: u64, block: &Block) -> Range<u64> {
-    let start = number * BLOCK_BYTES;
-    let end = range.end.saturating_sub(start).min(block.bytes().len() as u64);
-    range.start.saturating_sub(start)..end
 }

@@ -1,6 +1,6 @@
-//! Loads ranges of objects: from the cache, and all others at the same time from the store.
+//! Loads ranges of objects: from the cache, and all others at the same time from their owners or the store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,12 +15,17 @@ use ottla_telemetry::metrics::Gauge;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use super::loaded::{LoadedObjects, part_of};
+use super::loaded::{LoadedObject, LoadedObjects};
 use super::plan::{ObjectBlocks, ReadRange, blocks_of};
 use crate::budget::MemoryScale;
-use crate::cache::{Block, BlockKey, BlockReader, BlockSource, ReadClass};
+use crate::cache::{
+    Block, BlockKey, BlockReader, BlockSource, OwnedParts, PartKey, ReadClass, block_ranges,
+};
 use crate::limits::{BLOCK_BYTES, CATCH_UP_BLOCKS, TAIL_BLOCKS, fetch_blocks_bytes};
 use crate::zone::BlocksRequest;
+
+/// Blocks of an object by number, and why others are missing.
+type ReadBlocks = (BTreeMap<u64, Arc<Block>>, Option<StoreError>);
 
 /// Loads ranges of objects.
 pub(super) struct ObjectReader {
@@ -80,17 +85,64 @@ impl ObjectReader {
         cause: ReadCause,
         loaded: &mut LoadedObjects,
     ) {
-        let mut from_store = Vec::new();
-        for blocks in blocks_of(ranges) {
-            let name = blocks.object.name;
+        let mut unwritten = Vec::with_capacity(ranges.len());
+        for range in ranges {
+            let name = range.object.name;
             match self.blocks.cache().written(&name) {
-                Some(written) if blocks.end <= written.size() => {
-                    self.metrics.fetch.cache_hits.inc();
-                    loaded.0.entry(name).or_default().written = Some(written);
+                Some(written) if range.bytes.end <= written.size() => {
+                    if loaded.0.entry(name).or_default().written.replace(written).is_none() {
+                        self.metrics.fetch.cache_hits.inc();
+                    }
                 }
-                _ => from_store.push(blocks),
+                _ => unwritten.push(range),
             }
         }
+        let needed = self.blocks.find_parts(unwritten.into_iter());
+        let mut from_owners = LoadedObjects::default();
+        tokio::join!(
+            self.load_blocks(&needed.in_blocks, class, cause, loaded),
+            self.load_parts(needed.of_owners, class, cause, &mut from_owners),
+        );
+        for (key, part) in needed.cached {
+            loaded.add_part(key, part);
+        }
+        loaded.merge(from_owners);
+    }
+
+    /// Loads parts from their owners. The blocks of those that an owner has not sent come from the store.
+    async fn load_parts(
+        &self,
+        wanted: Vec<OwnedParts>,
+        class: ReadClass,
+        cause: ReadCause,
+        loaded: &mut LoadedObjects,
+    ) {
+        let read = async |parts: &OwnedParts| {
+            let (found, unsent) = self.blocks.read_parts(parts, class).await;
+            let blocks = block_ranges(unsent, u64::MAX);
+            let of_store = blocks
+                .into_iter()
+                .map(|range| self.blocks.read_own(&parts.object, range, class, cause));
+            (found, self.verified(&parts.object, join_all(of_store).await))
+        };
+        for (parts, (found, (blocks, error))) in
+            wanted.iter().zip(join_all(wanted.iter().map(read)).await)
+        {
+            found.into_iter().for_each(|(key, part)| loaded.add_part(key, part));
+            let object = loaded.0.entry(parts.object.name).or_default();
+            object.blocks.extend(blocks);
+            object.error = object.error.take().or(error);
+        }
+    }
+
+    async fn load_blocks(
+        &self,
+        ranges: &[ReadRange],
+        class: ReadClass,
+        cause: ReadCause,
+        loaded: &mut LoadedObjects,
+    ) {
+        let from_store = blocks_of(ranges);
         let reads = from_store.iter().map(|blocks| self.read_object(blocks, class, cause));
         for (of_object, (blocks, error)) in from_store.iter().zip(join_all(reads).await) {
             let object = loaded.0.entry(of_object.object.name).or_default();
@@ -104,12 +156,17 @@ impl ObjectReader {
         ObjectBlocks { object, blocks, .. }: &ObjectBlocks,
         class: ReadClass,
         cause: ReadCause,
-    ) -> (BTreeMap<u64, Arc<Block>>, Option<StoreError>) {
+    ) -> ReadBlocks {
         let reads =
             blocks.iter().map(|range| self.blocks.read(object, range.clone(), class, cause));
+        self.verified(object, join_all(reads).await)
+    }
+
+    /// The results of an object's reads together, unless its header is wrong.
+    fn verified(&self, object: &ObjectRef, reads: Vec<ReadBlocks>) -> ReadBlocks {
         let mut found = BTreeMap::new();
         let mut failed = None;
-        for (blocks, error) in join_all(reads).await {
+        for (blocks, error) in reads {
             found.extend(blocks);
             failed = failed.or(error);
         }
@@ -146,30 +203,33 @@ impl ObjectReader {
     /// Blocks for another broker of the zone, in pieces. They come from memory or from the store, and never from a
     /// third broker.
     pub async fn read_for_peer(&self, request: &BlocksRequest) -> Result<Vec<Bytes>, StoreError> {
-        let BlocksRequest { object, blocks, class } = request;
+        let BlocksRequest { object, class, .. } = request;
+        let wanted = request.wanted();
         let written = self.blocks.cache().written(&object.name);
-        if let Some(pieces) = written.and_then(|written| written.pieces(&request.bytes())) {
-            self.metrics.zone.served.with(["memory"]).inc();
-            return Ok(pieces);
-        }
-        let mut keys = blocks.clone().map(|block| BlockKey { object: object.name, block });
+        let mut loaded = LoadedObject {
+            written: written.filter(|written| request.bytes().end <= written.size()),
+            ..LoadedObject::default()
+        };
+        let numbers: BTreeSet<u64> = wanted.iter().flat_map(BlockKey::covering).collect();
+        let mut keys = numbers.iter().map(|block| BlockKey { object: object.name, block: *block });
         let is_cached = keys.all(|key| self.blocks.cache().contains(&key));
         self.metrics.zone.served.with([if is_cached { "memory" } else { "store" }]).inc();
-        let (class, cause) = (*class, class.cause());
-        let (found, failed) = self.blocks.read_own(object, blocks.clone(), class, cause).await;
-        if let Some(error) = failed {
-            return Err(error);
+        if loaded.written.is_none() {
+            let reads = block_ranges(numbers, u64::MAX)
+                .into_iter()
+                .map(|blocks| self.blocks.read_own(object, blocks, *class, class.cause()));
+            let (found, failed) = self.verified(object, join_all(reads).await);
+            loaded.blocks = failed.map_or(Ok(found), Err)?;
         }
-        self.verify_header(object, &found)?;
-        Ok(found.values().map(|block| block.bytes().clone()).collect())
+        Ok(wanted.iter().flat_map(|range| loaded.pieces(range).0).collect())
     }
 
-    /// The blocks of a range that are not cached.
+    /// The blocks of which a range needs bytes that are not cached.
     pub fn missing_blocks(&self, range: &ReadRange) -> impl Iterator<Item = BlockKey> {
-        let object = range.object.name;
-        BlockKey::covering(&range.bytes)
-            .map(move |block| BlockKey { object, block })
-            .filter(|key| !self.blocks.cache().contains(key))
+        range
+            .parts()
+            .filter(|part| !self.blocks.cache().contains_part(part))
+            .map(|part| part.block())
     }
 
     /// Waits for permits for blocks. A caller that needs both classes acquires catch-up first, so that a
@@ -196,13 +256,12 @@ impl ObjectReader {
 
     /// Counts ranges that went into a response. The cache evicts completely served reads first.
     pub fn add_served(&self, ranges: impl Iterator<Item = ReadRange>, loaded: &LoadedObjects) {
-        for ReadRange { object, bytes } in ranges {
+        for ReadRange { object, bytes, .. } in ranges {
             let Some(loaded) = loaded.object(&object) else { continue };
-            for (number, block) in &loaded.blocks {
-                let part = part_of(&bytes, *number, block);
-                if part.start < part.end && block.add_served(part.end - part.start) {
-                    let key = BlockKey { object: object.name, block: *number };
-                    self.blocks.demote(&key);
+            for held in loaded.held(&bytes).flatten() {
+                if held.block.add_served(held.within.end - held.within.start) {
+                    let end = held.start + held.block.bytes().len() as u64;
+                    self.blocks.demote(&PartKey { object: object.name, start: held.start, end });
                 }
             }
         }

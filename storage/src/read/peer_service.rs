@@ -27,8 +27,8 @@ use super::object_reader::ObjectReader;
 use crate::budget::MemoryScale;
 use crate::cache::ReadClass;
 use crate::limits::{
-    BLOCK_BYTES, OWNER_LOAD_TIME_MAX, OWNER_READ_TIME_MAX, PEER_BLOCKS_MAX, PEER_REQUESTS_MAX,
-    PEERS_BLOCKS,
+    BLOCK_BYTES, OWNER_LOAD_TIME_MAX, OWNER_READ_TIME_MAX, PEER_BLOCKS_MAX, PEER_PIECE_BYTES_MIN,
+    PEER_REQUESTS_MAX, PEERS_BLOCKS,
 };
 use crate::zone::{BlocksRequest, checksum};
 
@@ -157,7 +157,7 @@ impl BlocksReply {
         };
         let checksum = checksum(loaded.iter().map(|piece| &piece[..]));
         let sent = self.metrics.zone.bytes.with(["out"]);
-        for piece in loaded.into_iter().flat_map(split).chain([checksum]) {
+        for piece in join_short(loaded).into_iter().flat_map(split).chain([checksum]) {
             let length = piece.len() as u64;
             if pieces.send(Ok(piece)).await.is_err() {
                 return;
@@ -208,6 +208,17 @@ impl BlocksService for PeerService {
         running.spawn(reply.run(pieces));
         Ok(stream::poll_fn(move |context| replies.poll_recv(context)).boxed())
     }
+}
+
+/// The same bytes with neighbouring short pieces joined. Each piece is a message, which costs more than their copy.
+fn join_short(pieces: Vec<Bytes>) -> Vec<Bytes> {
+    let is_short = |piece: &Bytes| piece.len() < PEER_PIECE_BYTES_MIN;
+    let runs = pieces.chunk_by(|first, second| is_short(first) && is_short(second));
+    let joined = |run: &[Bytes]| match run {
+        [alone] => alone.clone(),
+        _ => run.concat().into(),
+    };
+    runs.map(joined).collect()
 }
 
 /// A piece in messages of at most a block: one of a written object can be as long as a request of a producer.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ottla_control_api::view::ObjectRef;
 use ottla_model::ObjectName;
 
+pub(super) use crate::cache::ReadRange;
 use crate::cache::{BlockKey, block_ranges};
 
 /// The client's byte limit of a fetch response. Partitions share it in the order of the request.
@@ -63,38 +64,26 @@ impl ResponseLimit {
     }
 }
 
-/// A range of an object's bytes.
-#[derive(Clone, Debug)]
-pub(super) struct ReadRange {
-    pub object: Arc<ObjectRef>,
-    pub bytes: Range<u64>,
-}
-
 /// The blocks of one object that hold some ranges of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ObjectBlocks {
     pub object: Arc<ObjectRef>,
     /// Disjoint, in order, not touching.
     pub blocks: Vec<Range<u64>>,
-    /// One past the last byte of the ranges.
-    pub end: u64,
 }
 
 /// The blocks that hold all ranges, each block once.
 pub(super) fn blocks_of(ranges: &[ReadRange]) -> Vec<ObjectBlocks> {
-    let mut objects: BTreeMap<ObjectName, (&Arc<ObjectRef>, BTreeSet<u64>, u64)> = BTreeMap::new();
-    for ReadRange { object, bytes } in ranges {
-        let (_, blocks, end) =
-            objects.entry(object.name).or_insert_with(|| (object, BTreeSet::new(), 0));
+    let mut objects: BTreeMap<ObjectName, (&Arc<ObjectRef>, BTreeSet<u64>)> = BTreeMap::new();
+    for ReadRange { object, bytes, .. } in ranges {
+        let (_, blocks) = objects.entry(object.name).or_insert_with(|| (object, BTreeSet::new()));
         blocks.extend(BlockKey::covering(bytes));
-        *end = bytes.end.max(*end);
     }
     objects
         .into_values()
-        .map(|(object, blocks, end)| ObjectBlocks {
+        .map(|(object, blocks)| ObjectBlocks {
             object: Arc::clone(object),
             blocks: block_ranges(blocks, u64::MAX),
-            end,
         })
         .collect()
 }
@@ -174,6 +163,7 @@ mod tests {
         let range = |object: &Arc<ObjectRef>, start, end| ReadRange {
             object: Arc::clone(object),
             bytes: start..end,
+            extent: start..end,
         };
         let ranges = [
             range(&object, 10, 20),
@@ -183,12 +173,12 @@ mod tests {
             range(&object, 4 * BLOCK_BYTES, 5 * BLOCK_BYTES),
             range(&object, 7, 7),
         ];
-        let blocks = |object, blocks, end| ObjectBlocks { object, blocks, end };
+        let blocks = |object, blocks| ObjectBlocks { object, blocks };
         assert_eq!(
             blocks_of(&ranges),
             [
-                blocks(Arc::clone(&object), vec![0..2, 4..5], 5 * BLOCK_BYTES),
-                blocks(other, vec![Range { start: 0, end: 1 }], 10),
+                blocks(Arc::clone(&object), vec![0..2, 4..5]),
+                blocks(other, vec![Range { start: 0, end: 1 }]),
             ]
         );
     }

@@ -8,6 +8,11 @@
 //! brokers with different views may disagree about an owner. That costs a read from the store, and nothing else,
 //! because objects never change.
 //!
+//! # Parts
+//!
+//! A block has extents of many partitions, which different brokers serve. So a broker asks only for the *parts* of
+//! blocks that its extents cover. An owner of an earlier version is asked for whole blocks.
+//!
 //! # Failures
 //!
 //! The store has every block, so no fetch depends on another broker. A reader that does not get its blocks soon
@@ -33,11 +38,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::select_ok;
 use ottla_control_api::BrokerInfo;
+use ottla_format::feature_level::BLOCK_PARTS_FROM;
 use ottla_model::{Az, BrokerAuthor, BrokerId, HostPort, ObjectName};
+use ottla_object_io::PooledBuffer;
 use ottla_rpc::{Peers, ReplyStream, RpcError, RpcStream, Services, StreamMethod};
 use ottla_telemetry::Metrics;
 use owner::owner_of;
@@ -92,6 +99,8 @@ pub(crate) struct ZonePeers {
 pub(crate) struct BlockOwner {
     author: BrokerAuthor,
     address: HostPort,
+    /// Whether its version serves parts of blocks.
+    pub serves_parts: bool,
 }
 
 /// Why an owner's blocks were not received.
@@ -160,19 +169,25 @@ impl ZonePeers {
             return None;
         }
         let owner = owner_of(key, &members).filter(|owner| owner.author.broker != self.own)?;
-        Some(BlockOwner { author: owner.author, address: owner.profile.internal.clone() })
+        Some(BlockOwner {
+            author: owner.author,
+            address: owner.profile.internal.clone(),
+            serves_parts: owner.profile.feature_level >= BLOCK_PARTS_FROM,
+        })
     }
 
-    /// Reads blocks from their owner. `None`: the caller reads them from the store.
-    pub async fn read(&self, owner: &BlockOwner, request: &BlocksRequest) -> Option<Bytes> {
+    /// Reads from the owner, into one buffer for each [wanted](BlocksRequest::wanted) range. `None`: the caller reads the
+    /// store.
+    pub async fn read(&self, owner: &BlockOwner, request: &BlocksRequest) -> Option<Vec<Bytes>> {
         let reply = timeout(OWNER_READ_TIME_MAX, self.receive(owner, request)).await;
         let reply = reply.unwrap_or(Err(PeerReadError::Late));
         let outcome = reply.as_ref().err().map_or("ok", PeerReadError::label);
         self.metrics.zone.reads.with([outcome]).inc();
         match reply {
-            Ok(bytes) => {
-                self.metrics.zone.bytes.with(["in"]).add(bytes.len() as u64);
-                Some(bytes)
+            Ok(buffers) => {
+                let bytes: usize = buffers.iter().map(Bytes::len).sum();
+                self.metrics.zone.bytes.with(["in"]).add(bytes as u64);
+                Some(buffers)
             }
             Err(error) => {
                 let peer = &owner.address;
@@ -185,28 +200,32 @@ impl ZonePeers {
         }
     }
 
-    /// The pieces of a reply in one buffer. It begins with no more than the requested bytes, and the checksum
+    /// The bytes of a reply. It begins with no more than the requested bytes, and the checksum
     /// follows.
     async fn receive(
         &self,
         owner: &BlockOwner,
         request: &BlocksRequest,
-    ) -> Result<Bytes, PeerReadError> {
+    ) -> Result<Vec<Bytes>, PeerReadError> {
         let (method, opening) = (StreamMethod::ReadBlocks, request.encode());
         let peers = self.peers.expecting(owner.author.broker);
         let opened = peers.open(&owner.address, method, opening, OWNER_ANSWER_TIME_MAX).await;
         let RpcStream { mut replies, .. } = opened?;
-        let length = request.length();
-        let mut bytes = BytesMut::with_capacity(length);
-        while bytes.len() < length {
-            let piece = next_piece(&mut replies).await?;
-            if piece.len() > length - bytes.len() {
-                return Err(PeerReadError::Damaged);
+        let mut buffers = Vec::new();
+        let mut piece = Bytes::new();
+        for wanted in request.wanted() {
+            let mut buffer = PooledBuffer::new((wanted.end - wanted.start) as usize);
+            while buffer.room() > 0 {
+                if piece.is_empty() {
+                    piece = next_piece(&mut replies).await?;
+                }
+                buffer.put(&piece.split_to(piece.len().min(buffer.room())));
             }
-            bytes.extend_from_slice(&piece);
+            buffers.push(buffer.freeze());
         }
-        let is_intact = next_piece(&mut replies).await? == checksum([&bytes[..]]);
-        is_intact.then(|| bytes.freeze()).ok_or(PeerReadError::Damaged)
+        let is_intact = piece.is_empty()
+            && next_piece(&mut replies).await? == checksum(buffers.iter().map(|bytes| &bytes[..]));
+        is_intact.then_some(buffers).ok_or(PeerReadError::Damaged)
     }
 
     /// From now on, this broker reads an object from the store.

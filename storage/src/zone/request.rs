@@ -7,9 +7,12 @@
 //! varint  first block
 //! varint  number of blocks
 //! flag    read class: 1 for catch-up
+//! parts   until the end, if only these are wanted:
+//!   varint  distance from the end of the part before, or from the start of the first block
+//!   varint  length
 //! ```
 //!
-//! The reply has the bytes of the blocks in pieces of any length, and then their CRC-32C as a piece of four bytes. Both
+//! The reply has the bytes of the blocks or parts in pieces of any length, and then their CRC-32C as a piece of four bytes. Both
 //! outlive no process. A version of Ottla that does not know a request refuses it, and the store is read instead.
 
 use std::ops::Range;
@@ -20,7 +23,7 @@ use ottla_format::codec::{self, ByteReader, DecodeError};
 use ottla_model::{ObjectId, ObjectName};
 
 use crate::cache::ReadClass;
-use crate::limits::{BLOCK_BYTES, BLOCKS_PER_READ_MAX};
+use crate::limits::{BLOCK_BYTES, BLOCKS_PER_READ_MAX, REQUEST_PARTS_MAX};
 
 /// Blocks that one broker reads from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +32,8 @@ pub(crate) struct BlocksRequest {
     /// At least one, at most [`BLOCKS_PER_READ_MAX`], all within the object.
     pub blocks: Range<u64>,
     pub class: ReadClass,
+    /// The wanted positions within the blocks: ascending, disjoint and not empty. Without any, the whole blocks are wanted.
+    pub parts: Vec<Range<u64>>,
 }
 
 impl BlocksRequest {
@@ -44,6 +49,11 @@ impl BlocksRequest {
         (end - start) as usize
     }
 
+    /// The positions of the reply's bytes in the object.
+    pub fn wanted(&self) -> Vec<Range<u64>> {
+        if self.parts.is_empty() { Vec::from([self.bytes()]) } else { self.parts.clone() }
+    }
+
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         codec::put_text(&mut out, &self.object.name.to_string());
@@ -52,6 +62,12 @@ impl BlocksRequest {
         codec::put_varint(&mut out, self.blocks.start);
         codec::put_varint(&mut out, self.blocks.end - self.blocks.start);
         codec::put_flag(&mut out, self.class == ReadClass::CatchUp);
+        let mut end = self.bytes().start;
+        for part in &self.parts {
+            codec::put_varint(&mut out, part.start - end);
+            codec::put_varint(&mut out, part.end - part.start);
+            end = part.end;
+        }
         out.into()
     }
 
@@ -65,7 +81,6 @@ impl BlocksRequest {
         let first = reader.varint("first block")?;
         let count = reader.varint("blocks")?;
         let is_catch_up = reader.flag("read class")?;
-        reader.finish("a request for blocks")?;
         if first >= size.div_ceil(BLOCK_BYTES) {
             return Err(invalid("first block", first));
         }
@@ -74,7 +89,19 @@ impl BlocksRequest {
         }
         let class = if is_catch_up { ReadClass::CatchUp } else { ReadClass::Tail };
         let object = ObjectRef { id, name, size };
-        Ok(Self { object, blocks: first..first + count, class })
+        let mut request = Self { object, blocks: first..first + count, class, parts: Vec::new() };
+        let mut rest = request.bytes();
+        while reader.remaining() > 0 {
+            let start = rest.start.saturating_add(reader.varint("distance of a part")?);
+            let length = reader.varint("length of a part")?;
+            let fits = length > 0 && length <= rest.end.saturating_sub(start);
+            if !fits || request.parts.len() == REQUEST_PARTS_MAX {
+                return Err(invalid("length of a part", length));
+            }
+            rest.start = start + length;
+            request.parts.push(start..rest.start);
+        }
+        Ok(request)
     }
 }
 
@@ -86,7 +113,7 @@ mod tests {
 
     fn request(name: ObjectName, size: u64, blocks: Range<u64>) -> BlocksRequest {
         let object = ObjectRef { id: ObjectId(3), name, size };
-        BlocksRequest { object, blocks, class: ReadClass::CatchUp }
+        BlocksRequest { object, blocks, class: ReadClass::CatchUp, parts: Vec::new() }
     }
 
     #[test]
@@ -95,6 +122,26 @@ mod tests {
             let request = request(name, 3 * BLOCK_BYTES + 7, 2..4);
             assert_eq!(BlocksRequest::decode(&request.encode()), Ok(request.clone()));
             assert_eq!(request.length() as u64, BLOCK_BYTES + 7);
+        }
+    }
+
+    #[test]
+    fn parts_are_read_as_they_were_written_and_only_within_the_blocks() {
+        let with_parts = |parts: &[Range<u64>]| BlocksRequest {
+            parts: parts.to_vec(),
+            ..request(object_name(5), 2 * BLOCK_BYTES + 7, 1..3)
+        };
+        let first = BLOCK_BYTES..BLOCK_BYTES + 9;
+        let valid = with_parts(&[
+            first.clone(),
+            first.end..first.end + 1,
+            2 * BLOCK_BYTES..2 * BLOCK_BYTES + 7,
+        ]);
+        assert_eq!(BlocksRequest::decode(&valid.encode()), Ok(valid));
+        for last in
+            [2 * BLOCK_BYTES..2 * BLOCK_BYTES + 8, first.end..first.end, u64::MAX - 1..u64::MAX]
+        {
+            assert!(BlocksRequest::decode(&with_parts(&[first.clone(), last]).encode()).is_err());
         }
     }
 

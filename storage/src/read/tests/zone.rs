@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::{Change, Extent, ObjectRef};
 use ottla_env::{Random, VitalTasks, net};
-use ottla_model::{Az, BrokerId, HostPort, ObjectId};
+use ottla_model::{Az, BrokerId, FeatureLevel, HostPort, ObjectId};
 use ottla_object_io::faults::{FaultStore, ReadFault};
 use ottla_object_io::{Store, keys, memory};
 use ottla_rpc::{
@@ -20,7 +20,7 @@ use ottla_rpc::{
     StreamMethod,
 };
 use ottla_telemetry::Metrics;
-use ottla_test_kit::values::{broker, object_name, topic};
+use ottla_test_kit::values::{bounds, broker, object_name, topic};
 use ottla_test_kit::{MemoryControl, TestNetwork};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -67,7 +67,9 @@ impl Node {
 
     fn info(&self, az: &str) -> BrokerInfo {
         let mut info = broker(self.id, az);
-        Arc::make_mut(&mut info.profile).internal = self.host();
+        let profile = Arc::make_mut(&mut info.profile);
+        profile.internal = self.host();
+        profile.feature_level = ottla_format::feature_level::NEWEST;
         info
     }
 
@@ -164,6 +166,38 @@ async fn brokers_of_a_zone_read_each_object_once() {
     assert_eq!(zone.outcomes("ok"), 2 * 16, "each broker but the owner has each block from it");
     let sent = |broker: &World| broker.metrics.zone.bytes.with(["out"]).get();
     assert!(zone.brokers.iter().all(|broker| sent(broker) > 0), "all of them own some");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_receives_only_its_extents_and_each_once_unless_their_owner_is_old() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    for is_old in [false, true] {
+        let zone = Zone::new(&["a", "a"]).await;
+        // The sixteen partitions share an object of five blocks.
+        let batch = [sized(3, 300_000)];
+        let extents = zone.brokers[0].object(&[(0, &batch[..]); 16]).await;
+        for (index, extent) in (0..).zip(&extents) {
+            zone.brokers[0].publish(index, bounds(0, 3), vec![Arc::clone(extent)]).await;
+        }
+        zone.settle().await;
+        zone.leave(0);
+        if is_old {
+            let mut owner = zone.nodes[1].info("a");
+            Arc::make_mut(&mut owner.profile).feature_level = FeatureLevel(15);
+            zone.brokers[0].view.replace_broker(&owner);
+        }
+        // Three groups have a consumer for each of every fourth partition.
+        let consumers = (0..3).flat_map(|_| (0..16).step_by(4));
+        join_all(consumers.map(|index| zone.read(0, index..index + 1))).await;
+        zone.read(0, 0..1).await;
+        let received = zone.brokers[0].metrics.zone.bytes.with(["in"]).get();
+        if is_old {
+            assert_eq!(received, 4 * BLOCK_BYTES);
+        } else {
+            assert_eq!((received, zone.outcomes("ok")), (4 * extents[0].length(), 2));
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -286,6 +320,8 @@ impl BlocksService for Liar {
     async fn read_blocks(&self, _: &PeerNode, request: Bytes) -> Result<ReplyStream, RpcError> {
         let request = BlocksRequest::decode(&request).unwrap();
         let object = self.1.get(&keys::object(CLUSTER, &request.object.name)).await.unwrap();
+        let wanted = request.wanted().remove(0);
+        let object = object.slice(wanted.start as usize..wanted.end as usize);
         let mut bytes = object.to_vec();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
@@ -342,7 +378,7 @@ async fn open(
     object: &ObjectRef,
     class: ReadClass,
 ) -> Result<ReplyStream, RpcError> {
-    let request = BlocksRequest { object: object.clone(), blocks: 0..8, class };
+    let request = BlocksRequest { object: object.clone(), blocks: 0..8, class, parts: Vec::new() };
     let within = Duration::from_secs(1);
     let (to, method) = (to.host(), StreamMethod::ReadBlocks);
     let opened = from.peers.open(&to, method, request.encode(), within).await;
