@@ -3,7 +3,7 @@
 //! `cargo run --release -p ottla-control-plane --example state_growth -- docs/plots/state.svg`
 //!
 //! Each load runs for days with a fraction of its partitions, and for its first minutes with all of them. Merges take no
-//! time. `make scale CASES=growth` compares the model with a real server.
+//! time. `make scale CASES=growth` compares the model with a real server. `load 0` runs only the days of the first load.
 
 #![allow(clippy::print_stdout, reason = "a program for people")]
 #![allow(clippy::unwrap_used, reason = "a measurement that fails may panic")]
@@ -28,9 +28,13 @@ const WIDE: GrowthLoad =
     GrowthLoad { partitions: 100_000, batch_bytes: 1_000, objects_per_second: 12, ..FAST };
 const DEEP: GrowthLoad =
     GrowthLoad { partitions: 1_000, batch_bytes: 1_000_000, retention_ms: -1, ..FAST };
+const NARROW: GrowthLoad = GrowthLoad { partitions: 100, batch_bytes: 1_000_000, ..WIDE };
+const MEDIUM: GrowthLoad = GrowthLoad { partitions: 10_000, batch_bytes: 10_000, ..WIDE };
 
 /// Name, load, scale and days.
-const LOADS: [(&str, GrowthLoad, u64, u64); 3] = [
+const LOADS: [(&str, GrowthLoad, u64, u64); 5] = [
+    ("100 MB/s, 100 partitions, 7 days", NARROW, 4, 9),
+    ("100 MB/s, 10,000 partitions, 7 days", MEDIUM, 250, 9),
     ("1 GB/s, 10,000 partitions, 7 days", FAST, 250, 9),
     ("100 MB/s, 100,000 partitions, 7 days", WIDE, 4_000, 9),
     ("1 GB/s, 1,000 partitions, kept for ever", DEEP, 25, 2),
@@ -61,6 +65,11 @@ fn main() {
             let mut cluster = VirtualCluster::new(load, 1);
             cluster.run(number(objects));
             println!("{}", cluster.sample().extents);
+        }
+        ["load", index] => {
+            let (name, load, scale, days) = LOADS[number(index) as usize];
+            println!("{name}");
+            hourly_peaks(load, scale, days);
         }
         _ => {
             let curves = LOADS.map(|(name, load, scale, days)| {

@@ -27,6 +27,8 @@ use tokio::time::Instant;
 pub const CLUSTER: ClusterId = ClusterId(1);
 const AUTHOR: BrokerAuthor = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(1) };
 const TOPIC_PARTITIONS: u64 = 1_000;
+/// The inputs that a compactor with 4 GiB asks for.
+const COMPACTOR_INPUTS: u64 = 288;
 const FIRST_POSITION: u64 = 64;
 /// The default of `sweep.condemned_delay`.
 const CONDEMNED_MS: i64 = 600_000;
@@ -178,6 +180,11 @@ impl VirtualCluster {
         self.load.objects_per_second.min(if self.scale == 1 { u64::MAX } else { INPUTS_MIN as u64 })
     }
 
+    /// The inputs of a compactor with 4 GiB, as the same seconds of the load at any scale.
+    fn inputs_max(&self) -> usize {
+        (COMPACTOR_INPUTS * self.objects_per_second() / self.load.objects_per_second) as usize
+    }
+
     fn next_object(&self) -> ObjectId {
         self.state.extents_in(&[]).next_object
     }
@@ -237,6 +244,7 @@ impl VirtualCluster {
             unfinished: 0,
             extents_max: EXTENTS_MAX,
             mode: MergeMode::Background,
+            inputs_max: Some(self.inputs_max()),
         };
         loop {
             let began = Instant::now();

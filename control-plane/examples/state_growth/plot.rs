@@ -4,7 +4,13 @@ use crate::gib;
 use crate::model::GrowthSample;
 
 /// Colour and dashes of each load, which colour-blind readers can tell apart.
-const STYLES: [(&str, &str); 3] = [("#0072b2", "none"), ("#009e73", "2 3"), ("#e69f00", "8 4")];
+const STYLES: [(&str, &str); 5] = [
+    ("#56b4e9", "12 3 2 3"),
+    ("#cc79a7", "4 4"),
+    ("#0072b2", "none"),
+    ("#009e73", "2 3"),
+    ("#e69f00", "8 4"),
+];
 
 /// The picture of loads with their hourly peaks: three pixels an hour, a hundred for a GiB.
 pub fn svg(curves: &[(&str, Vec<GrowthSample>)]) -> String {
@@ -21,7 +27,8 @@ pub fn svg(curves: &[(&str, Vec<GrowthSample>)]) -> String {
     lines.extend((0..=9).map(|day| {
         format!(r#"<text x="{}" y="330" text-anchor="middle">day {day}</text>"#, 70 + 72 * day)
     }));
-    for (((name, hours), (colour, dashes)), y) in curves.iter().zip(STYLES).zip([48, 66, 84]) {
+    for (((name, hours), (colour, dashes)), y) in curves.iter().zip(STYLES).zip((48..).step_by(18))
+    {
         let point = |(hour, peak): (u32, &GrowthSample)| {
             format!("L{} {:.1}", 70 + 3 * hour, 310.0 - 100.0 * gib(peak.bytes))
         };

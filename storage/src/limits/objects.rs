@@ -93,6 +93,10 @@ pub const SHARED_BATCH_BYTES_MIN: usize = 8 << 10;
 /// The smallest window: most objects of a merge with many inputs are smaller.
 pub const MERGE_WINDOW_MIN: u64 = 64 << 10;
 
+/// A first merge waits for further inputs only while each gets a window of this size. With smaller ones, its requests cost
+/// more than a second merge.
+pub const MERGE_WINDOW_WORTHWHILE: usize = 512 << 10;
+
 /// The largest window. Larger reads are no cheaper, and take longer to repeat.
 pub const MERGE_WINDOW_MAX: u64 = 4 << 20;
 

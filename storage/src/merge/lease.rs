@@ -71,6 +71,7 @@ impl MergeLease {
             unfinished: 0,
             extents_max: usize::MAX,
             mode,
+            inputs_max: None,
         }
     }
 

@@ -12,7 +12,9 @@ use tokio::time::Instant;
 use super::unreadable::UnreadableObjects;
 use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeOptions, MergeParts, Merger};
-use crate::limits::{JOB_STALL_MAX, MERGE_AGE_DEFAULT, MERGE_LEASE_MIN};
+use crate::limits::{
+    JOB_STALL_MAX, MERGE_AGE_DEFAULT, MERGE_LEASE_MIN, MERGE_WINDOW_WORTHWHILE, MERGE_WINDOWS_BYTES,
+};
 
 /// The merge. Without it on any node, objects and extents only grow in number.
 ///
@@ -96,7 +98,9 @@ impl MergeJob {
         let unfinished = self.uploads.unfinished();
         let lease = MergeLease::of_run(run, &mut self.lease).ok_or(MergeError::LeaseOver)?;
         let objects = PlanMerge { before: self.ages.old_before(Instant::now()), except };
-        let request = AssignMerge { unfinished, ..lease.request(objects, MergeMode::Background) };
+        let inputs_max = Some(MERGE_WINDOWS_BYTES.at(parts.memory) / MERGE_WINDOW_WORTHWHILE);
+        let request =
+            AssignMerge { unfinished, inputs_max, ..lease.request(objects, MergeMode::Background) };
         let assigned = match parts.control.assign_merge(request).await.map_err(MergeError::from) {
             // A command has taken the lease between two merges.
             Err(MergeError::LeaseOver) if unfinished == 0 => {

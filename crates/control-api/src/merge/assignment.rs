@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ottla_format::wire_value::{wire_enum, wire_struct};
+use ottla_format::codec::{ByteReader, DecodeError};
+use ottla_format::wire_value::{WireValue, wire_enum, wire_struct};
 use ottla_model::{
     AppliedIndex, JobId, LeaseEpoch, ObjectId, Offset, PartitionId, TimestampMs, TopicId,
 };
@@ -25,9 +26,45 @@ pub struct AssignMerge {
     pub extents_max: usize,
     /// The kind of work.
     pub mode: MergeMode,
+    /// The most objects that it reads side by side with requests of a good size. A first merge may wait for so many.
+    /// Not 0. `None`: it states no number, as a compactor of an earlier version.
+    pub inputs_max: Option<usize>,
 }
 
-wire_struct!(AssignMerge { job, lease, objects, unfinished, extents_max, mode });
+impl WireValue for AssignMerge {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.job.put(out);
+        self.lease.put(out);
+        self.objects.put(out);
+        self.unfinished.put(out);
+        self.extents_max.put(out);
+        self.mode.put(out);
+        self.inputs_max.iter().for_each(|inputs| inputs.put(out));
+    }
+
+    fn read(r: &mut ByteReader<'_>, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(Self {
+            job: WireValue::read(r, "job")?,
+            lease: WireValue::read(r, "lease")?,
+            objects: WireValue::read(r, "objects")?,
+            unfinished: WireValue::read(r, "unfinished")?,
+            extents_max: WireValue::read(r, "extents_max")?,
+            mode: WireValue::read(r, "mode")?,
+            inputs_max: read_inputs_max(r)?,
+        })
+    }
+}
+
+/// The last field, which earlier versions do not send.
+fn read_inputs_max(r: &mut ByteReader<'_>) -> Result<Option<usize>, DecodeError> {
+    if r.remaining() == 0 {
+        return Ok(None);
+    }
+    match WireValue::read(r, "inputs_max")? {
+        0 => Err(DecodeError::Invalid { what: "inputs_max", value: 0 }),
+        inputs => Ok(Some(inputs)),
+    }
+}
 
 /// The work that a compactor asks for. Assistants get work only beside a holder in the background.
 #[derive(Clone, Debug, PartialEq, Eq)]

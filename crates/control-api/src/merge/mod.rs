@@ -71,7 +71,11 @@ impl<C: ControlPlane> MergeControl for C {
     async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>> {
         match self.ask(queries::assign_merge(request.clone())).await {
             Ok(assigned) => assigned.map_err(OpError::Refused),
-            // As above. Such a leader would plan unfinished merges again.
+            // A leader of an earlier version does not know this field.
+            Err(CallError::Internal(_)) if request.inputs_max.is_some() => {
+                self.assign_merge(AssignMerge { inputs_max: None, ..request }).await
+            }
+            // An even earlier one lacks the query. It would plan unfinished merges again.
             Err(CallError::Internal(_))
                 if matches!(request.mode, MergeMode::Background | MergeMode::Now) =>
             {

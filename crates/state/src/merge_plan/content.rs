@@ -5,17 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::topic_configs::{StoragePolicy, TopicDefaults, TopicSettings};
 use ottla_control_api::{
-    LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MergeAssignment, MergePlan, PlannedExtent,
-    PlannedTransactions, TopicLayout,
+    LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MergeAssignment, MergePlan,
+    PlannedExtent, PlannedTransactions, TopicLayout,
 };
 use ottla_format::state::{ExtentEntry, ExtentLocation};
 use ottla_model::{ObjectId, Offset, PartitionId};
 
 use super::compaction::SEGMENTS_PER_LAG;
+use super::goal::ExtentGoal;
 use crate::State;
 use crate::limits::PLANNED_RANGES_MAX;
 use crate::semantics::REWRITES_FROM;
-use crate::tables::object_index::{FINISHED_LEVEL_MIN, LEVEL_MAX};
+use crate::tables::object_index::LEVEL_MAX;
 use crate::tables::transaction_ranges::transactional_span;
 
 /// The most segments within `retention.ms`. A tiny `segment.ms` would otherwise keep merges from joining any extents.
@@ -87,14 +88,16 @@ impl State {
     pub(super) fn assignment(&self, plan: MergePlan, is_compaction: bool) -> MergeAssignment {
         let defaults = self.entity_configs.entry().map(TopicDefaults::new).unwrap_or_default();
         let may_rewrite = self.feature_level() >= REWRITES_FROM;
-        let is_large = plan.level > FINISHED_LEVEL_MIN && self.writes_large_objects();
+        let runs = plan.extents.chunk_by(|a, b| a.partition == b.partition).count() as u64;
+        let run_bytes = if is_compaction { 0 } else { bytes_of(&plan.extents) / runs.max(1) };
+        let is_large = ExtentGoal::of(self).is_large(plan.level, run_bytes);
         let of_topic = |same: &[PlannedExtent]| {
             let topic = same.first()?.partition.topic;
             let info = self.topics.get(topic)?.info();
             let settings = defaults.settings(info);
             // A later transition then leaves no dead bytes among the records of topics that stay.
-            let moves_later =
-                plan.level >= FINISHED_LEVEL_MIN && StoragePolicy::of(&info.configs).is_some();
+            let may_be_last = plan.level > 1 || bytes_of(same) >= MERGED_OBJECT_BYTES / 2;
+            let moves_later = may_be_last && StoragePolicy::of(&info.configs).is_some();
             let layout = TopicLayout {
                 segment_ms: segment_ms(
                     &settings,
@@ -105,7 +108,7 @@ impl State {
                 } else {
                     MERGED_EXTENT_BYTES
                 },
-                retention_class: retention_class(&settings, plan.level)
+                retention_class: retention_class(&settings, may_be_last)
                     + RETENTION_CLASSES * self.trim_stage(same) as u8
                     + MOVING_CLASSES_FROM * u8::from(moves_later),
                 codec: settings.codec.filter(|_| may_rewrite),
@@ -166,6 +169,10 @@ impl State {
     }
 }
 
+fn bytes_of(extents: &[PlannedExtent]) -> u64 {
+    extents.iter().map(|extent| u64::from(extent.length)).sum()
+}
+
 /// The length of a topic's segments. `is_dirty`: the records wait for key compaction.
 fn segment_ms(settings: &TopicSettings, is_dirty: bool) -> i64 {
     let retention_ms = settings.retention.and_then(|retention| retention.time_ms);
@@ -180,16 +187,16 @@ fn long_extent_bytes(settings: &TopicSettings) -> u64 {
     (retained / EXTENTS_PER_RETENTION_MIN).clamp(MERGED_EXTENT_BYTES, LARGE_OBJECT_BYTES)
 }
 
-/// Retentions of one class are within a factor of two, or below a day. The first merge makes fewer classes: each costs
-/// it a request, and its outputs are merged again.
-fn retention_class(settings: &TopicSettings, level: u8) -> u8 {
+/// Retentions of one class are within a factor of two, or below a day. A topic whose outputs will be merged again has
+/// fewer classes, because each costs a request.
+fn retention_class(settings: &TopicSettings, may_be_last: bool) -> u8 {
     let days = settings.retention.and_then(|retention| retention.time_ms).map(|ms| ms / DAY_MS);
     match days {
         _ if settings.keys_required => 0,
         None | Some(4_096..) => 1,
         Some(..=0) => 2,
-        Some(_) if level < FINISHED_LEVEL_MIN => 3,
-        Some(days) => 3 + days.ilog2() as u8,
+        Some(_) if !may_be_last => 3,
+        Some(days) => 4 + days.ilog2() as u8,
     }
 }
 

@@ -7,7 +7,7 @@ use ottla_control_api::MergePlan;
 use ottla_format::state::ObjectEntry;
 use ottla_model::{ObjectId, TimestampMs};
 
-use super::{EXTENTS_MAX, INPUTS_MAX, MergePlanner};
+use super::{BYTES_MAX, EXTENTS_MAX, INPUTS_MAX, MergePlanner};
 use crate::tables::object_index::{LEVEL_MAX, MergeReason};
 
 /// The greatest distance between the numbers of inputs. A plan visits the extents of all objects between them.
@@ -52,7 +52,7 @@ impl MergePlanner<'_> {
         let level = |id| self.object(id).level.clamp(1, LEVEL_MAX);
         let similar = free
             .filter(|id| level(*id) == level(first) && id.0.abs_diff(first.0) <= NUMBERS_APART_MAX);
-        let (objects, _) = self.fitting(similar, EXTENTS_MAX);
+        let (objects, _) = self.fitting(similar, EXTENTS_MAX, BYTES_MAX);
         Some(MergePlan { level: level(first), ..self.state.extents_in(&objects) })
     }
 }

@@ -3,25 +3,19 @@
 use ottla_control_api::{MergeCursor, MergeCursors, MergePlan};
 use ottla_model::{ObjectId, PartitionId, PartitionIndex};
 
+use super::goal::ExtentGoal;
 use super::range::MergeRange;
-use super::{DEPTH_MAX, EXTENTS_MAX, FIRST_PARTITION, INPUTS_MIN, MergePlanner};
-use crate::tables::object_index::{LEVEL_MAX, MergeReason};
-
-/// The most extents of a pass over brokers' objects. Each of its ranges costs requests for all of these objects.
-const PASS_EXTENTS_MAX: usize = 10 * EXTENTS_MAX;
+use super::{DEPTH_MAX, FIRST_PARTITION, INPUTS_MIN, MergePlanner};
+use crate::tables::object_index::LEVEL_MAX;
 
 impl MergePlanner<'_> {
     /// The merge of the lowest level that has one.
     pub(super) fn merge(self, cursors: &mut MergeCursors) -> Option<MergePlan> {
-        let reason = if self.state.writes_large_objects() {
-            MergeReason::NotLarge
-        } else {
-            MergeReason::Unfinished
-        };
+        let goal = ExtentGoal::of(self.state);
         cursors.retain(|level, _| *level < LEVEL_MAX);
         (0..=LEVEL_MAX).find_map(|level| {
             let (cursor, plan) =
-                LevelPlanner { planner: self, level, reason }.step(cursors.remove(&level));
+                LevelPlanner { planner: self, level, goal }.step(cursors.remove(&level));
             cursors.extend(cursor.map(|cursor| (level, cursor)));
             plan.filter(|plan| !plan.inputs.is_empty())
         })
@@ -32,15 +26,14 @@ impl MergePlanner<'_> {
 struct LevelPlanner<'a> {
     planner: MergePlanner<'a>,
     level: u8,
-    /// Selects the unfinished objects.
-    reason: MergeReason,
+    goal: ExtentGoal,
 }
 
 impl<'a> LevelPlanner<'a> {
     fn step(&self, cursor: Option<MergeCursor>) -> (Option<MergeCursor>, Option<MergePlan>) {
         let cursor = match cursor {
             Some(MergeCursor::Pass { .. }) => cursor,
-            _ if self.level == 0 => self.pass_over_brokers_objects(),
+            _ if self.level == 0 => self.planner.first_pass(self.goal),
             _ => self.survey(cursor),
         };
         // During a pass its inputs are half dead, and its later ranges need the rest.
@@ -56,12 +49,6 @@ impl<'a> LevelPlanner<'a> {
         (cursor, Some(self.planner.state.plan_of(self.level + 1, &range.extents)))
     }
 
-    fn pass_over_brokers_objects(&self) -> Option<MergeCursor> {
-        let (objects, extents) = self.planner.fitting(self.candidates(), PASS_EXTENTS_MAX);
-        let is_due = objects.len() >= INPUTS_MIN || (objects.len() > 1 && extents > EXTENTS_MAX);
-        is_due.then_some(MergeCursor::Pass { newest: *objects.last()?, from: FIRST_PARTITION })
-    }
-
     /// Examines the next range of a survey. A new survey needs a new object.
     fn survey(&self, cursor: Option<MergeCursor>) -> Option<MergeCursor> {
         self.candidates().nth(INPUTS_MIN - 1)?;
@@ -72,7 +59,7 @@ impl<'a> LevelPlanner<'a> {
             _ => (present, FIRST_PARTITION),
         };
         let range = self.range(present, from);
-        if range.is_due(self.reason) {
+        if range.is_due(self.goal) {
             return Some(MergeCursor::Pass { newest: present, from: FIRST_PARTITION });
         }
         // A range can end in its first partition.
@@ -89,7 +76,7 @@ impl<'a> LevelPlanner<'a> {
         let is_input = |id| {
             let object = self.planner.object(id);
             object.level == self.level
-                && self.reason.applies_to(object)
+                && self.goal.reason.applies_to(object)
                 && self.planner.is_allowed(id)
         };
         MergeRange::collect(self.planner, from, oldest..=newest, is_input)
@@ -100,7 +87,7 @@ impl<'a> LevelPlanner<'a> {
         state
             .objects
             .index()
-            .candidates(self.reason, self.level, request.before)
+            .candidates(self.goal.reason, self.level, request.before)
             .filter(|id| self.planner.is_allowed(*id))
     }
 }

@@ -14,16 +14,17 @@
 //! of one *range* of partitions. The size of a plan thus limits the width of a range, and not the number of extents
 //! that become one. Lower levels go first, also between two ranges of a pass.
 //!
-//! A pass over brokers' objects is due with [`INPUTS_MIN`] of them. The number of merged objects says little: one pass
+//! A pass over brokers' objects is due with [`INPUTS_MIN`] of them, unless more will come and save a later merge. The number of merged objects says little: one pass
 //! over 100,000 partitions writes a hundred, which have nothing to join. So a *survey* examines one range in each step,
 //! until it finds one whose merge is due.
 //!
-//! A cluster that stores much merges further, into *large* objects with long extents. That costs up to two more writes
+//! A cluster that stores much merges further, into *large* objects with long extents. That can cost further writes
 //! of each byte, so a small cluster does without.
 //!
 //! | Module | Decides |
 //! | --- | --- |
 //! | `scheduler`, `claims` | which compactor gets which merge |
+//! | `goal`, `first_pass` | the length of finished extents, and the size of the passes that reach it |
 //! | `levels`, `range` | passes and their ranges |
 //! | `compaction`, `pace` | the partitions whose key compaction is due |
 //! | `expiring` | the records that are not worth a merge |
@@ -39,6 +40,8 @@ mod compaction;
 mod content;
 mod dead_bytes;
 mod expiring;
+mod first_pass;
+mod goal;
 mod levels;
 mod pace;
 mod range;
@@ -50,7 +53,6 @@ use ottla_format::state::ObjectEntry;
 use ottla_model::{ObjectId, PartitionId, PartitionIndex, TopicId};
 
 use crate::State;
-use crate::semantics::REWRITES_FROM;
 pub use backlog::MergeBacklog;
 use claims::MergeClaims;
 use expiring::ExpiringRecords;
@@ -62,7 +64,8 @@ pub const INPUTS_MIN: usize = 32;
 /// The most objects of a merge: bounds the buffers of the process that reads them.
 pub const INPUTS_MAX: usize = 1_024;
 
-/// A pass over brokers' objects ends with the one that reaches this many bytes, at [`INPUTS_MIN`] at least.
+/// A pass over brokers' objects ends with the one that reaches this many bytes, at [`INPUTS_MIN`] at least. It has more
+/// if that saves a later merge.
 pub const BYTES_MAX: u64 = 256 << 20;
 
 /// The most extents of a range: bounds the plan's size in memory and in a message.
@@ -102,11 +105,6 @@ impl State {
     pub fn merge_configs(&self) -> MergeConfigs {
         self.entity_configs.entry().map_or(MergeConfigs::DEFAULT, MergeConfigs::new)
     }
-
-    fn writes_large_objects(&self) -> bool {
-        self.feature_level() >= REWRITES_FROM
-            && self.objects.index().bytes >= self.merge_configs().large_from_bytes
-    }
 }
 
 /// Plans a merge for one request.
@@ -118,6 +116,8 @@ struct MergePlanner<'a> {
     /// The records that it leaves alone.
     expiring: Option<&'a ExpiringRecords>,
     extents_max: usize,
+    /// The most objects that a first pass waits for.
+    inputs_max: usize,
 }
 
 impl<'a> MergePlanner<'a> {
@@ -128,7 +128,7 @@ impl<'a> MergePlanner<'a> {
         extents_max: usize,
     ) -> Self {
         let extents_max = extents_max.clamp(INPUTS_MIN, EXTENTS_MAX);
-        Self { state, request, claims, expiring: None, extents_max }
+        Self { state, request, claims, expiring: None, extents_max, inputs_max: INPUTS_MIN }
     }
 
     fn object(self, id: ObjectId) -> &'a ObjectEntry {
@@ -154,12 +154,13 @@ impl<'a> MergePlanner<'a> {
         self,
         candidates: impl Iterator<Item = ObjectId>,
         extents_max: usize,
+        bytes_max: u64,
     ) -> (Vec<ObjectId>, usize) {
         let (mut objects, mut extents, mut bytes) = (Vec::new(), 0, 0);
         for id in candidates.filter(|id| self.is_free(*id)).take(INPUTS_MAX) {
             let object = self.object(id);
             let with_it = extents + object.references as usize;
-            let has_enough = objects.len() >= INPUTS_MIN && bytes >= BYTES_MAX;
+            let has_enough = objects.len() >= INPUTS_MIN && bytes >= bytes_max;
             if has_enough || (with_it > extents_max && !objects.is_empty()) {
                 break;
             }

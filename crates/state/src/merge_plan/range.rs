@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use ottla_control_api::{
-    LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS,
-};
+use ottla_control_api::{MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS};
 use ottla_format::state::ExtentEntry;
 use ottla_model::{ObjectId, PartitionId};
 
+use super::goal::ExtentGoal;
 use super::{INPUTS_MAX, INPUTS_MIN, MergePlanner};
-use crate::tables::object_index::MergeReason;
 
 /// A range with this many bytes and [`INPUTS_MIN`] objects gets no further partition, and with twice as many no further
 /// object. Lower levels wait for its merge.
@@ -68,13 +66,13 @@ impl<'a> MergeRange<'a> {
     }
 
     /// Whether its merge would join many extents, make extents of the full length, or replace many small objects.
-    pub fn is_due(&self, reason: MergeReason) -> bool {
-        let full_bytes =
-            if reason == MergeReason::NotLarge { LARGE_OBJECT_BYTES } else { MERGED_EXTENT_BYTES };
+    pub fn is_due(&self, goal: ExtentGoal) -> bool {
+        let runs = self.partitions * self.deepest.len() as u64;
+        let depth = goal.depth(self.bytes / runs.max(1));
         let outputs = self.extents.len().div_ceil(MERGED_OBJECT_EXTENTS);
         let outputs = outputs.max(self.bytes.div_ceil(MERGED_OBJECT_BYTES) as usize);
-        let has_gain = self.deepest.len() >= INPUTS_MIN
-            || self.bytes >= self.partitions * full_bytes
+        let has_gain = self.deepest.len() >= depth.objects
+            || self.bytes >= self.partitions * depth.bytes
             || self.inputs.len() >= outputs * SMALL_INPUTS_PER_OUTPUT;
         self.inputs.len() >= INPUTS_MIN && has_gain
     }

@@ -137,7 +137,8 @@ impl MergeScheduler {
         match (kind, &request.mode) {
             (MergeKind::Levels, Background | Now) => {
                 let expiring = (request.mode == Background).then(|| ExpiringRecords::of(state));
-                let planner = MergePlanner { expiring: expiring.as_ref(), ..planner };
+                let inputs_max = request.inputs_max.unwrap_or(0).max(planner.inputs_max);
+                let planner = MergePlanner { expiring: expiring.as_ref(), inputs_max, ..planner };
                 let plan = planner.merge(&mut self.cursors);
                 (
                     plan.map(assigned),

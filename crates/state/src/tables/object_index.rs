@@ -21,11 +21,11 @@ pub(crate) fn reported_level(level: u8) -> usize {
     StorageClass::of_level(level).level().unwrap_or(level.min(LEVEL_MAX)).into()
 }
 
-/// From this level on, a full object with full extents is finished.
-pub const FINISHED_LEVEL_MIN: u8 = 2;
-
 /// The least mean length of full extents. A run that is cut at the full length leaves a mean of 2 MiB or more.
-const FULL_EXTENT_BYTES: u64 = 3 << 19;
+pub(crate) const FULL_EXTENT_BYTES: u64 = 3 << 19;
+
+/// The least mean length of long extents: 64 TiB are 7 million of them at most.
+pub(crate) const LONG_EXTENT_BYTES: u64 = 10 << 20;
 
 /// An object below this size is not rewritten for its dead bytes.
 pub const DEAD_BYTES_MIN: u64 = 8 << 20;
@@ -35,24 +35,29 @@ pub const DEAD_BYTES_MIN: u64 = 8 << 20;
 pub(crate) enum MergeReason {
     /// It is small, or its extents are short.
     Unfinished,
-    /// The same in a cluster that writes large objects.
+    /// The same in a large cluster, which needs long extents.
+    NotLong,
+    /// The same in a cluster so large that an extent must fill half a large object.
     NotLarge,
     /// Less than half of it is needed.
     HalfDead,
 }
 
 impl MergeReason {
+    const ALL: [Self; 4] = [Self::Unfinished, Self::NotLong, Self::NotLarge, Self::HalfDead];
+
     pub(crate) fn applies_to(self, object: &ObjectEntry) -> bool {
         let ObjectEntry { size, live_bytes, references, level, status, .. } = *object;
+        let has_extents_of = |bytes: u64| {
+            live_bytes >= MERGED_OBJECT_BYTES / 2 && live_bytes >= u64::from(references) * bytes
+        };
+        // The object of a broker lacks final headers.
+        let is_unfinished = |is_good: bool| level < if is_good { 1 } else { LEVEL_MAX };
         let applies = match self {
-            Self::Unfinished => {
-                let is_good = live_bytes >= MERGED_OBJECT_BYTES / 2
-                    && live_bytes >= u64::from(references) * FULL_EXTENT_BYTES;
-                level < if is_good { FINISHED_LEVEL_MIN } else { LEVEL_MAX }
-            }
+            Self::Unfinished => is_unfinished(has_extents_of(FULL_EXTENT_BYTES)),
+            Self::NotLong => is_unfinished(has_extents_of(LONG_EXTENT_BYTES)),
             Self::NotLarge => {
-                let is_good = live_bytes >= LARGE_OBJECT_BYTES / 2 && references <= 2;
-                level < if is_good { FINISHED_LEVEL_MIN } else { LEVEL_MAX }
+                is_unfinished(live_bytes >= LARGE_OBJECT_BYTES / 2 && references <= 2)
             }
             Self::HalfDead => size >= DEAD_BYTES_MIN && live_bytes < size / 2,
         };
@@ -112,7 +117,7 @@ impl ObjectIndex {
         before: Option<&ObjectEntry>,
         after: &ObjectEntry,
     ) {
-        for reason in [MergeReason::Unfinished, MergeReason::NotLarge, MergeReason::HalfDead] {
+        for reason in MergeReason::ALL {
             let key = |object: &ObjectEntry| {
                 reason.applies_to(object).then_some((reason, object.level, id))
             };

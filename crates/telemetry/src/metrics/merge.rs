@@ -20,7 +20,8 @@ group! {
         opaque_batches: Counter = "ottla_merge_opaque_batches_total";
         /// Record bytes that wait for their first merge. Only the leader reports it.
         backlog_bytes: Gauge = "ottla_merge_backlog_bytes";
-        /// Time since these records were enough for a merge. Up to `merge.age` and one `merge.interval` are normal.
+        /// Time since these records were enough for a merge. Up to one and a half times the sum of `merge.age` and
+        /// `merge.interval` is normal.
         /// Only the leader reports it.
         backlog_seconds: Gauge = "ottla_merge_backlog_seconds";
         /// Age of the oldest deletion whose records may still be in a live object. Up to half of

@@ -59,6 +59,7 @@ pub(super) fn queries() -> Vec<Query> {
             unfinished: 2,
             extents_max: 1_000,
             mode,
+            inputs_max: None,
         })
     });
     let others = [
@@ -117,4 +118,12 @@ pub(super) fn results() -> Vec<QueryResult> {
 pub(super) fn compacted() -> WatchEvent {
     let changes = [Change::Compacted { partition: PARTITION, until: Offset(300) }].into();
     WatchEvent::Changes { applied: AppliedIndex(301), changes }
+}
+
+#[test]
+fn a_compactor_states_its_inputs_behind_the_request_that_older_leaders_know() {
+    let Query::AssignMerge(older) = queries().remove(0) else { panic!("another sample") };
+    let newer = Query::AssignMerge(AssignMerge { inputs_max: Some(66), ..older.clone() });
+    assert_eq!(newer.encode(), [&Query::AssignMerge(older).encode()[..], &[66]].concat());
+    assert_eq!(Query::decode(&newer.encode()), Ok(newer));
 }

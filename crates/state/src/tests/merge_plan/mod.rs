@@ -1,5 +1,6 @@
 //! The planner of merges: it converges, and writes no byte too often.
 
+mod first_pass;
 mod pace;
 mod ranges;
 pub(super) mod scheduler;
@@ -16,7 +17,7 @@ use proptest::prelude::*;
 
 use super::fixture::*;
 use crate::merge_plan::{EXTENTS_MAX, INPUTS_MIN};
-use crate::tables::object_index::{DEAD_BYTES_MIN, FINISHED_LEVEL_MIN};
+use crate::tables::object_index::DEAD_BYTES_MIN;
 
 const PARTITIONS: i32 = 8;
 /// Bytes of a batch in these tests.
@@ -201,7 +202,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
 
     #[test]
-    fn merges_end_and_write_each_byte_once_for_each_level(seed in any::<u64>()) {
+    fn merges_end_and_write_a_byte_in_full_extents_once(seed in any::<u64>()) {
         let random = Random::seeded(seed);
         let mut cluster = Cluster::new();
         let mut written = 0;
@@ -222,7 +223,7 @@ proptest! {
         prop_assert_eq!(cluster.settle(), 0);
         cluster.fixture.state.check().unwrap();
         // The last output of a merge is small and comes in once more. So does what trims leave.
-        let most = written * u64::from(FINISHED_LEVEL_MIN) * 5 / 4;
+        let most = written * 5 / 4;
         prop_assert!(cluster.rewritten <= most, "{} of {written} bytes", cluster.rewritten);
     }
 }

@@ -56,6 +56,7 @@ impl Leader {
             unfinished,
             extents_max: self.extents_max,
             mode,
+            inputs_max: None,
         };
         self.scheduler.assign(state, &request, (&Default::default(), state.time())).unwrap()
     }
