@@ -469,7 +469,7 @@ pub const INLINE_BYTES_HURRIED: u64 = 6 << 20;
 /// Inline bytes that are proposed and not applied. Other commands wait behind them, for a tenth of a second at most.
 pub const INLINE_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
 
-/// How long a controller waits for the entry that a query of inline extents names.
+/// How long a controller waits for the entry that a query of extents names.
 pub const APPLIED_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// A leader keeps its lease for this time after a broker has reported producers: more than two of its reports.

@@ -13,8 +13,8 @@ use ottla_control_api::namespace_limits::NamespaceUsage;
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane,
-    EarlyReplyStream, KnownObject, OffsetsTopicPage, OffsetsTopicRead, PurgeProgress, Query,
-    QueryResult, Session,
+    EarlyReplyStream, KnownObject, LocateExtents, OffsetsTopicPage, OffsetsTopicRead,
+    PurgeProgress, Query, QueryResult, Session,
 };
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::command::{CommandBody, Fenced};
@@ -94,6 +94,9 @@ impl ControlPlane for LocalControlPlane {
             Query::AppliedInlineExtents { applied, after } => QueryResult::InlineExtents(
                 self.state_with(applied).await?.inline_extents(after, u64::MAX),
             ),
+            Query::LocateExtents(LocateExtents { applied: Some(applied), finds }) => {
+                QueryResult::ExtentPages(self.state_with(applied).await?.locate_extents(&finds))
+            }
             Query::AwaitArchive => {
                 let (term, applied) = (self.term()?, self.machine.last_non_tick());
                 term.gate.lag().until_archived(applied).await;

@@ -3,12 +3,16 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_format::codec::{ByteReader, DecodeError};
 use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_model::{AbortedRange, AppliedIndex, ObjectId, Offset, PartitionId, TimestampMs};
 
 use crate::view::Extent;
 use crate::{CallError, ControlPlane, TypedCalls as _, queries};
+
+/// The queries in flight to a leader that locates only one partition with each.
+const SINGLE_FINDS_MAX: usize = 16;
 
 /// Which extents to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +37,26 @@ pub struct ExtentPage {
     /// The aborted ranges that overlap the [transactional](ottla_model::ExtentFlags::TRANSACTIONAL) extents, at the
     /// same moment. A later query could miss one that a merge has removed.
     pub aborted: Vec<AbortedRange>,
+}
+
+/// The extents of several partitions, from one state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocateExtents {
+    /// Any controller that has applied this entry may answer. `None`: only the leader.
+    pub applied: Option<AppliedIndex>,
+    /// The most urgent first.
+    pub finds: Vec<FindExtents>,
+}
+
+wire_struct!(LocateExtents { applied, finds });
+
+/// The answer to [`LocateExtents`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct ExtentPages {
+    /// A page for each find, in their order.
+    pub pages: Vec<ExtentPage>,
+    /// The number of pages that were filled. The answer had no room for the extents of the others, which have only bounds.
+    pub filled: usize,
 }
 
 /// A partition's offsets at one moment.
@@ -90,6 +114,9 @@ pub trait ExtentQueries: Send + Sync + 'static {
     /// Extents from an offset on.
     async fn find_extents(&self, find: FindExtents) -> Result<ExtentPage, CallError>;
 
+    /// Extents of several partitions.
+    async fn locate_extents(&self, locate: LocateExtents) -> Result<ExtentPages, CallError>;
+
     /// The first extent that can hold the record.
     async fn find_timestamp(
         &self,
@@ -116,6 +143,21 @@ impl<C: ControlPlane> ExtentQueries for C {
 
     async fn find_extents(&self, find: FindExtents) -> Result<ExtentPage, CallError> {
         self.ask(queries::find_extents(find)).await
+    }
+
+    async fn locate_extents(&self, locate: LocateExtents) -> Result<ExtentPages, CallError> {
+        let finds = locate.finds.clone();
+        match self.ask(queries::locate_extents(locate)).await {
+            Ok(located) if located.pages.len() == finds.len() => Ok(located),
+            Ok(_) => Err(CallError::Internal("the answer lacks partitions".to_owned())),
+            // A leader of an earlier version lacks the query.
+            Err(CallError::Internal(_)) => {
+                let asked = stream::iter(finds).map(|find| self.ask(queries::find_extents(find)));
+                let pages: Vec<ExtentPage> = asked.buffered(SINGLE_FINDS_MAX).try_collect().await?;
+                Ok(ExtentPages { filled: pages.len(), pages })
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn find_timestamp(

@@ -81,7 +81,10 @@ pub use cluster_topics::ClusterTopic;
 pub use documents::{DocumentPage, DocumentRead};
 pub use early_reply::{CommandKey, CommandSeries, EarlyReply, EarlyReplyStream};
 pub use error::{CallError, CallErrorKind, OpError};
-pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, TimestampQuery};
+pub use extents::{
+    ExtentPage, ExtentPages, ExtentQueries, FindExtents, LocateExtents, PartitionBounds,
+    TimestampQuery,
+};
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
 pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl, fair_share};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};

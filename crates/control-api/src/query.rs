@@ -18,13 +18,13 @@ use ottla_model::{
 use crate::namespace_limits::{NamespaceGrants, NamespaceReport, NamespaceUsage};
 use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
-    DocumentRead, DueLetters, ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease,
-    InlinePage, JobStatus, JobSummary, KnownObject, MergeAssignment, MergeCursors, MergeOverview,
-    MergePlan, MergeStep, MirrorPosition, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
-    OldOffsets, OpenRange, PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus,
-    PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
-    SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription,
-    TransactionSummary,
+    DocumentRead, DueLetters, ExtentPage, ExtentPages, FindExtents, GroupState, GroupSummary,
+    HeldLease, InlinePage, JobStatus, JobSummary, KnownObject, LocateExtents, MergeAssignment,
+    MergeCursors, MergeOverview, MergePlan, MergeStep, MirrorPosition, ObjectStanding,
+    OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PartitionCleanup,
+    PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors,
+    ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
+    TransactionDescription, TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding, and the module [`queries`].
@@ -355,6 +355,9 @@ queries! {
 
     /// The use of all namespaces; empty in a cluster without any.
     68 NamespaceUsage as namespace_usage -> NamespaceUsage;
+
+    /// [`ExtentQueries::locate_extents`](crate::ExtentQueries::locate_extents).
+    69 LocateExtents(locate: LocateExtents) as locate_extents -> ExtentPages;
 }
 
 wire_replies! {
@@ -477,4 +480,6 @@ wire_replies! {
     57 NamespaceGrants(grants: NamespaceGrants);
     /// To [`Query::NamespaceUsage`].
     58 NamespaceUsage(usage: NamespaceUsage);
+    /// To [`Query::LocateExtents`].
+    59 ExtentPages(pages: ExtentPages);
 }

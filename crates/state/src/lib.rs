@@ -53,6 +53,7 @@ pub mod changed_records;
 pub mod commands;
 mod cuts;
 mod documents;
+mod extent_pages;
 mod fullness;
 pub mod grace;
 mod holds;

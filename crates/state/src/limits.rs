@@ -22,6 +22,15 @@ pub const EXTENT_PAGE_MAX: usize = 1_024;
 /// in the answer, whatever a reader wants of them.
 pub const EXTENT_PAGE_INLINE_BYTES_MAX: u64 = 1 << 20;
 
+/// An answer about several partitions ends with the page that reaches this many extents: a few milliseconds of work.
+pub const LOCATED_EXTENTS_MAX: usize = 16_384;
+
+/// It also ends with the page that reaches this many bytes by value.
+pub const LOCATED_INLINE_BYTES_MAX: usize = 4 << 20;
+
+/// The extents that each of its pages may have at least. A fetch reads from fewer objects.
+pub const LOCATED_PAGE_MIN: usize = 64;
+
 /// A page of a move ends with the extent that brings its bytes to this.
 pub const MOVE_PAGE_BYTES_MAX: u64 = 2 << 20;
 

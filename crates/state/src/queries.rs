@@ -6,47 +6,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_control_api::view::{ClusterView, Extent, ObjectRef, PartitionSnapshot, TopicInfo};
+use ottla_control_api::view::{ClusterView, PartitionSnapshot, TopicInfo};
 use ottla_control_api::{
-    BrokerInfo, ExtentPage, FindExtents, GroupState, GroupSummary, OFFSETS_TOPIC_ID, OldOffsets,
-    PartitionBounds, ProducerStatus, Query, QueryResult, TimestampQuery,
+    BrokerInfo, GroupState, GroupSummary, OFFSETS_TOPIC_ID, OldOffsets, PartitionBounds,
+    ProducerStatus, Query, QueryResult,
 };
 use ottla_format::command::{CommittedOffset, EntityConfigs};
-use ottla_format::state::{ExtentEntry, ProducerEntry};
+use ottla_format::state::ProducerEntry;
 use ottla_model::{
-    BrokerAuthor, BrokerEpoch, GroupId, ObjectId, PartitionId, ProducerId, TimestampMs, TopicId,
+    BrokerAuthor, BrokerEpoch, GroupId, PartitionId, ProducerId, TimestampMs, TopicId,
 };
 
 use super::State;
 use super::semantics::{FULL_OFFSETS_TOPIC_FROM, PRODUCER_IDS_SKIPPED};
-use super::tables::objects::Objects;
-use super::tables::transaction_ranges::transactional_span;
-use super::view_changes::view_extent;
-use crate::limits::{EXTENT_PAGE_INLINE_BYTES_MAX, EXTENT_PAGE_MAX, OLD_OFFSETS_MAX};
-
-const UNKNOWN_PARTITION: ExtentPage =
-    ExtentPage { bounds: None, extents: Vec::new(), aborted: Vec::new() };
-
-/// Looks up the objects of extents, and remembers the last one: neighbours often share theirs.
-struct ObjectLookup<'a> {
-    objects: &'a Objects,
-    last: Option<Arc<ObjectRef>>,
-}
-
-impl ObjectLookup<'_> {
-    /// An extent with its object. Never `None` while I-LIVE holds: every referenced object exists.
-    fn view_extent(&mut self, extent: &ExtentEntry) -> Option<Arc<Extent>> {
-        view_extent(extent, |object| self.object(object)).map(Arc::new)
-    }
-
-    fn object(&mut self, id: ObjectId) -> Option<Arc<ObjectRef>> {
-        if let Some(last) = self.last.as_ref().filter(|last| last.id == id) {
-            return Some(Arc::clone(last));
-        }
-        self.last = self.objects.reference(id);
-        self.last.clone()
-    }
-}
+use crate::limits::OLD_OFFSETS_MAX;
 
 /// Whether the answer walks over much of the state. A server computes it off the threads that serve.
 pub fn is_scan(query: &Query) -> bool {
@@ -97,6 +70,9 @@ impl State {
             Query::Applied => QueryResult::Applied(self.applied()),
             Query::PartitionBounds(id) => QueryResult::PartitionBounds(self.bounds(*id)),
             Query::FindExtents(find) => QueryResult::Extents(self.find_extents(find)),
+            Query::LocateExtents(locate) => {
+                QueryResult::ExtentPages(self.locate_extents(&locate.finds))
+            }
             Query::FindTimestamp(partition, timestamp) => {
                 QueryResult::Extents(self.find_timestamp(*partition, *timestamp))
             }
@@ -236,45 +212,6 @@ impl State {
     /// A partition's offsets; `None` when it does not exist.
     pub fn bounds(&self, partition: PartitionId) -> Option<PartitionBounds> {
         self.topics.partition(partition).map(|partition| partition.bounds())
-    }
-
-    /// Extents from an offset on: at least one, if there is one, and at most [`EXTENT_PAGE_MAX`].
-    /// The page ends with the extent whose bytes by value reach [`EXTENT_PAGE_INLINE_BYTES_MAX`].
-    pub fn find_extents(&self, find: &FindExtents) -> ExtentPage {
-        let Some(partition) = self.topics.partition(find.partition) else {
-            return UNKNOWN_PARTITION;
-        };
-        let mut lookup = ObjectLookup { objects: &self.objects, last: None };
-        let mut found = Vec::new();
-        let (mut bytes, mut inline) = (0u64, 0u64);
-        for extent in partition.extents().from_offset(find.from).take(EXTENT_PAGE_MAX) {
-            found.extend(lookup.view_extent(extent));
-            bytes = bytes.saturating_add(extent.length());
-            inline += extent.inline_bytes();
-            if bytes >= find.max_bytes || inline >= EXTENT_PAGE_INLINE_BYTES_MAX {
-                break;
-            }
-        }
-        let offsets =
-            transactional_span(found.iter().map(|e| (e.flags, e.base_offset, e.last_offset)));
-        let aborted = offsets.into_iter().flat_map(|offsets| partition.ranges.aborted(offsets));
-        ExtentPage { bounds: Some(partition.bounds()), aborted: aborted.collect(), extents: found }
-    }
-
-    /// The first extent that can hold the record in question; at most one.
-    pub fn find_timestamp(&self, partition: PartitionId, query: TimestampQuery) -> ExtentPage {
-        let Some(partition) = self.topics.partition(partition) else {
-            return UNKNOWN_PARTITION;
-        };
-        let extents = partition.extents();
-        let found = match query {
-            TimestampQuery::AtOrAfter(time) => extents.find_timestamp(time),
-            TimestampQuery::Max => extents.find_max_timestamp(),
-        };
-        let mut lookup = ObjectLookup { objects: &self.objects, last: None };
-        let extent = found.and_then(|extent| lookup.view_extent(extent));
-        let extents = extent.into_iter().collect();
-        ExtentPage { bounds: Some(partition.bounds()), extents, aborted: Vec::new() }
     }
 
     /// The bytes of each partition of these topics; none of a topic that does not exist.

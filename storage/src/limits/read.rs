@@ -304,6 +304,3 @@ const _: () = assert!(
 
 /// The moved cursors of share groups that wait for their reader. A dropped one delays a fetch until its next query.
 pub const MOVED_CURSORS_MAX: usize = 1_024;
-
-/// Queries to the control plane's leader that one fetch has in flight.
-pub const LEADER_QUERIES_MAX: usize = 16;

@@ -86,6 +86,7 @@ impl Reader {
                 tracing::warn!(%partition, %error, "damaged object; reading it again");
             }
             (Incomplete::Unreadable(error), _) if error.kind() == StoreErrorKind::NotFound => {
+                self.view.forget_pages(partition);
                 let Some(LeaderExtents { extents, aborted, .. }) =
                     self.replacement(partition, &extent).await?
                 else {

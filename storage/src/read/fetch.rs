@@ -110,9 +110,16 @@ impl Reader {
             // Unreadable partitions may have used up the plan of those behind them.
             let may_exceed_plan = has_failed && started.elapsed() < UNPLANNED_READS_TIME;
             let may_extend = limit.min_one_batch() && (read.is_planned() || may_exceed_plan);
+            if may_extend && read.is_deferred {
+                self.locate_deferred(fetch, read).await;
+            }
             self.assemble(read, &mut loaded, may_extend).await;
             read.select(&mut limit);
-            has_failed |= read.error.is_some();
+            if read.error.is_some() {
+                // A repair may have replaced the extents.
+                self.view.forget_pages(read.requested.partition);
+                has_failed = true;
+            }
         }
         self.read_ahead(&reads, fetch.served_come_last, waited);
         let is_truncated = reads.iter().any(|read| read.is_truncated);

@@ -1,4 +1,4 @@
-//! Queries to the control plane's leader: a partition's current offsets and extents.
+//! Queries to the control plane: a partition's current offsets and extents.
 //!
 //! All queries of the read path are here. Each has a time-out. The offsets in each reply pass through
 //! the view, so that no later response of this broker shows older ones (I-FWD, see [`crate::view`]). A
@@ -7,7 +7,9 @@
 use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
-use ottla_control_api::{CallError, ExtentPage, FindExtents, PartitionBounds, TimestampQuery};
+use ottla_control_api::{
+    CallError, ExtentPage, ExtentPages, FindExtents, LocateExtents, PartitionBounds, TimestampQuery,
+};
 use ottla_env::compiled_once;
 use ottla_model::{AbortedRange, ExtentFlags, Offset, PartitionId};
 use ottla_object_io::ReadCause;
@@ -47,24 +49,41 @@ impl Reader {
     ) -> Result<LeaderExtents, ReadError> {
         #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
         let reply = self.control.find_extents(FindExtents { partition, from, max_bytes });
-        let mut found = self.merge_page(partition, in_time(reply).await?)?;
-        let Some(at) =
-            found.extents.iter().position(|extent| extent.flags.contains(ExtentFlags::LONG))
-        else {
-            return Ok(found);
-        };
-        // Only the first extent is worth a wait for its index.
-        let long = found.extents.split_off(at).swap_remove(0);
-        if at == 0 {
-            found.extents = self.slices(long, ReadCause::CatchUp).await?;
-            found.extents.retain(|slice| slice.last_offset >= from);
-            let mut bytes = 0;
-            found.extents.retain(|slice| {
-                let before = bytes;
-                bytes += slice.length();
-                before < max_bytes.max(1)
-            });
+        let page = in_time(reply).await?;
+        self.resolve_page(FindExtents { partition, from, max_bytes }, page).await
+    }
+
+    /// Pages of several partitions, without a time-out. Each must pass [`Self::resolve_page`] or the view.
+    pub(super) async fn locate_extents(
+        &self,
+        locate: LocateExtents,
+    ) -> Result<ExtentPages, CallError> {
+        #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
+        self.control.locate_extents(locate).await
+    }
+
+    /// The extents of a page that a read can use, up to the bytes of `find`.
+    pub(super) async fn resolve_page(
+        &self,
+        find: FindExtents,
+        page: ExtentPage,
+    ) -> Result<LeaderExtents, ReadError> {
+        let mut found = self.merge_page(find.partition, page)?;
+        let is_long = |extent: &Arc<Extent>| extent.flags.contains(ExtentFlags::LONG);
+        if let Some(at) = found.extents.iter().position(is_long) {
+            // Only the first extent is worth a wait for its index.
+            let long = found.extents.split_off(at).swap_remove(0);
+            if at == 0 {
+                found.extents = self.slices(long, ReadCause::CatchUp).await?;
+                found.extents.retain(|slice| slice.last_offset >= find.from);
+            }
         }
+        let mut bytes = 0;
+        found.extents.retain(|extent| {
+            let before = bytes;
+            bytes += extent.length();
+            before < find.max_bytes.max(1)
+        });
         Ok(found)
     }
 
@@ -105,5 +124,10 @@ pub(super) async fn in_time<T>(
     reply: impl Future<Output = Result<T, CallError>>,
 ) -> Result<T, CallError> {
     let reply = timeout(LEADER_QUERY_TIME_MAX, reply).await;
-    reply.unwrap_or_else(|_| Err(CallError::OutcomeUnknown("the request timed out".to_owned())))
+    reply.unwrap_or_else(|_| Err(timed_out()))
+}
+
+/// The error of a query without a reply in time.
+pub(super) fn timed_out() -> CallError {
+    CallError::OutcomeUnknown("the request timed out".to_owned())
 }

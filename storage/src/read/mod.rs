@@ -6,7 +6,7 @@
 //! from the request to the response, a `PartitionRead`. It goes through these stages:
 //!
 //! 1. *Locate* (`locate`): the partition's offsets and its extents from the requested offset on. They
-//!    come from the broker's view, or from the control plane for older data and doubtful offsets.
+//!    come from the broker's view, or from a controller for older data and doubtful offsets.
 //! 2. *Plan* (`plan`): the bytes to read of each partition, within the client's byte limit. Without I/O.
 //! 3. *Load* (`load`): the blocks that hold these bytes, through the cache and at the same time.
 //!    Neighbouring ranges of an object are read once.
@@ -50,6 +50,7 @@ mod loaded;
 mod locate;
 mod long_extents;
 mod object_reader;
+mod pages;
 mod partition_read;
 mod partitions;
 mod patch;

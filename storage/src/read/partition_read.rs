@@ -39,6 +39,8 @@ pub(super) struct PartitionRead {
     selected: usize,
     /// There is more to read than was read.
     pub is_truncated: bool,
+    /// It has records, but the fetch had no room to locate them.
+    pub is_deferred: bool,
     pub error: Option<ReadError>,
 }
 
@@ -64,8 +66,18 @@ impl PartitionRead {
             planned_bytes: 0,
             selected: 0,
             is_truncated: false,
+            is_deferred: false,
             error: None,
         }
+    }
+
+    /// A read whose records are not located.
+    pub fn deferred(
+        requested: FetchPartition,
+        bounds: PartitionBounds,
+        isolation: IsolationLevel,
+    ) -> Self {
+        Self { is_truncated: true, is_deferred: true, ..Self::new(requested, bounds, isolation) }
     }
 
     /// Adds the aborted ranges that were located with extents.

@@ -55,7 +55,8 @@
 //!
 //! A merge moves records into other objects, and the watch does not tell of it. The replaced objects remain
 //! for [`ottla_control_api::REFERENCE_LIFE_MAX`] at least. The view gives out an extent for a part of that time
-//! only, counted from its commit; then readers ask the leader.
+//! only, counted from its commit; then readers ask a controller. The view also keeps those answers for a while
+//! (`kept_pages`).
 //!
 //! # Memory
 //!
@@ -64,6 +65,7 @@
 //! [`crate::limits::RECENT_EXTENTS_INLINE_BYTES_MAX`] by value. The oldest are evicted first; expired ones with the next commit.
 
 mod brokers;
+mod kept_pages;
 mod partitions;
 mod subscription;
 mod task;
@@ -76,7 +78,9 @@ pub use task::ViewTask;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use kept_pages::KeptPages;
 use ottla_control_api::view::{Extent, MovedCursor, TopicInfo};
 use ottla_control_api::watch::Watch;
 use ottla_control_api::{BrokerInfo, OFFSETS_TOPIC_ID, PartitionBounds, initial_offsets_topic};
@@ -98,7 +102,9 @@ pub struct View {
     topics: RwLock<TopicMap>,
     brokers: watch::Sender<KnownBrokers>,
     partitions: PartitionViews,
+    kept_pages: KeptPages,
     progress: watch::Sender<ViewProgress>,
+    applying: AtomicU64,
     cursors: broadcast::Sender<Arc<MovedCursor>>,
     held: Gauge,
 }
@@ -161,7 +167,9 @@ impl View {
                 since: Instant::now(),
             }),
             partitions: PartitionViews::new(),
+            kept_pages: KeptPages::new(),
             progress: watch::Sender::new(progress),
+            applying: AtomicU64::new(0),
             cursors: broadcast::Sender::new(MOVED_CURSORS_MAX),
             held: metrics.memory.bytes.with(["view"]),
         });
@@ -290,6 +298,11 @@ impl View {
     /// The last log entry that the view includes.
     pub fn applied(&self) -> AppliedIndex {
         self.progress.borrow().applied
+    }
+
+    /// The last log entry of which the view may show a part. It is ahead of [`Self::applied`] while an event is applied.
+    pub(crate) fn applying(&self) -> AppliedIndex {
+        AppliedIndex(self.applying.load(Ordering::SeqCst))
     }
 
     /// Waits until the view includes `index`.

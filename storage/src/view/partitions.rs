@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::RecentExtents;
+use super::kept_pages::ExtentsRevision;
 use crate::limits::{
     RECENT_EXTENT_LIFE, RECENT_EXTENTS_INLINE_BYTES_MAX, RECENT_EXTENTS_MAX,
     RECENT_EXTENTS_PER_PARTITION, VIEW_SHARDS,
@@ -25,6 +26,7 @@ type Shard = BTreeMap<PartitionId, PartitionView>;
 pub(super) struct PartitionViews {
     shards: Vec<Mutex<Shard>>,
     subscriptions: AtomicU64,
+    revisions: AtomicU64,
     /// The number of partitions in use.
     used: AtomicUsize,
     /// The change of interest that the control plane has not been told of.
@@ -46,6 +48,7 @@ struct PartitionView {
     aborted: VecDeque<AbortedRange>,
     /// The watch shows every change of it. Before, only the leader knows its offsets.
     is_followed: bool,
+    revision: ExtentsRevision,
     /// It had a subscriber since the last look for unused ones.
     was_used: bool,
     /// The newest extents without a gap between them, in offset order.
@@ -147,6 +150,7 @@ impl PartitionViews {
         Self {
             shards,
             subscriptions: AtomicU64::new(0),
+            revisions: AtomicU64::new(0),
             used: AtomicUsize::new(0),
             unsent: Mutex::default(),
             has_unsent: Notify::new(),
@@ -168,6 +172,22 @@ impl PartitionViews {
     pub(super) fn followed_bounds(&self, partition: PartitionId) -> Option<PartitionBounds> {
         let shard = self.shard(partition);
         shard.get(&partition).filter(|view| view.is_followed).map(|view| view.bounds)
+    }
+
+    /// The revision of a partition that the watch shows.
+    pub(super) fn revision(&self, partition: PartitionId) -> Option<ExtentsRevision> {
+        let shard = self.shard(partition);
+        shard.get(&partition).filter(|view| view.is_followed).map(|view| view.revision)
+    }
+
+    pub(super) fn raise_revision(&self, partition: PartitionId) {
+        if let Some(view) = self.shard(partition).get_mut(&partition) {
+            view.revision = self.next_revision();
+        }
+    }
+
+    fn next_revision(&self) -> ExtentsRevision {
+        ExtentsRevision(self.revisions.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
     pub(super) fn merge_bounds(
@@ -219,6 +239,7 @@ impl PartitionViews {
     pub(super) fn forget_below(&self, partition: PartitionId, until: Offset) {
         if let Some(view) = self.shard(partition).get_mut(&partition) {
             view.recent.retain(|seen| seen.extent.base_offset >= until);
+            view.revision = self.next_revision();
             view.trim();
         }
     }
@@ -337,6 +358,7 @@ impl PartitionViews {
         for PartitionSnapshot { partition, bounds } in followed {
             if let Some(view) = self.shard(*partition).get_mut(partition) {
                 view.is_followed = true;
+                view.revision = self.next_revision();
                 view.advance(*bounds);
                 view.trim();
                 view.notify();

@@ -1,6 +1,7 @@
 //! The task that follows the watch.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_control_api::view::{Change, ClusterView, TopicInfo, WatchEvent};
 use ottla_control_api::watch::Watch;
@@ -70,6 +71,7 @@ async fn follow(view: Arc<View>, mut watch: Box<dyn Watch>, mut stopped: oneshot
                     }
                     heard = Instant::now();
                     last = next_applied(last, &event);
+                    view.applying.store(last.0, Ordering::SeqCst);
                     view.apply(&mut evictions, event);
                 }
                 None => break,
@@ -130,7 +132,7 @@ impl View {
         let topics = self.read_topics();
         topics.by_id.len() * VIEW_TOPIC_BYTES
             + self.partitions.len() * VIEW_PARTITION_BYTES
-            + evictions.len() * VIEW_EXTENT_BYTES
+            + (evictions.len() + self.kept_pages.len()) * VIEW_EXTENT_BYTES
             + evictions.inline_bytes()
     }
 

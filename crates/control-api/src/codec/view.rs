@@ -41,12 +41,12 @@ use ottla_format::wire_value::{
 };
 use ottla_model::LEADER_EPOCH;
 
-use crate::ExtentPage;
 use crate::view::{
     Change, ClusterView, Extent, ExtentBytes, ObjectRange, ObjectRef, PartitionSnapshot,
     SecurityPiece, TopicInfo, WatchEvent,
 };
 use crate::watch::{InterestChange, WatchScope, WatchStart};
+use crate::{ExtentPage, ExtentPages};
 
 wire_struct!(PartitionSnapshot { partition, bounds });
 wire_struct!(ObjectRef { id, name, size });
@@ -270,6 +270,33 @@ impl WireValue for ExtentPage {
         let bounds = WireValue::read(r, "bounds")?;
         let extents = ExtentCodec::default().read(r)?;
         Ok(Self { bounds, extents, aborted: read_trailing(r, "aborted ranges")? })
+    }
+}
+
+impl WireValue for ExtentPages {
+    fn put(&self, out: &mut Vec<u8>) {
+        let mut codec = ExtentCodec::default();
+        self.filled.put(out);
+        put_varint(out, self.pages.len() as u64);
+        for page in &self.pages {
+            page.bounds.put(out);
+            codec.put(out, &page.extents);
+            page.aborted.put(out);
+        }
+    }
+
+    fn read(r: &mut ByteReader<'_>, _: &'static str) -> Result<Self> {
+        let mut codec = ExtentCodec::default();
+        let filled = WireValue::read(r, "filled pages")?;
+        let mut pages = Vec::new();
+        for _ in 0..r.count(3, "page")? {
+            pages.push(ExtentPage {
+                bounds: WireValue::read(r, "bounds")?,
+                extents: codec.read(r)?,
+                aborted: WireValue::read(r, "aborted ranges")?,
+            });
+        }
+        Ok(Self { pages, filled })
     }
 }
 

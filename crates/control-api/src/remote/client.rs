@@ -194,7 +194,11 @@ impl ClusterControlPlane {
 
     /// The result of the controller in this process or zone, for a query that any controller answers.
     async fn ask_near(&self, query: &Query, encoded: &Bytes) -> Option<QueryResult> {
-        if !matches!(query, Query::AppliedInlineExtents { .. }) {
+        let is_for_any = match query {
+            Query::LocateExtents(locate) => locate.applied.is_some(),
+            _ => matches!(query, Query::AppliedInlineExtents { .. }),
+        };
+        if !is_for_any {
             return None;
         }
         let near = match self.clients.local {

@@ -67,7 +67,7 @@ pub const NEAR_SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 /// A watch that has left a controller returns to its own zone after this time at the earliest.
 pub const NEAR_RETURN_AFTER: Duration = Duration::from_secs(30);
 
-/// The time that the controller in this node's zone has for a page of inline records.
+/// The time that the controller in this node's zone has for a query that any controller answers.
 pub const NEAR_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The bytes of its last inline flushes that a node keeps: a fifth of a second at the default budget of a new cluster.

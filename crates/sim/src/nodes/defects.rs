@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use ottla_control_api::topic_configs::HOLD_GROUPS;
 use ottla_control_api::view::{Change, WatchEvent};
 use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
-use ottla_control_api::{AppliedCommand, CallError, CallFuture, ControlPlane, Query, QueryResult};
+use ottla_control_api::{
+    AppliedCommand, CallError, CallFuture, ControlPlane, ExtentPage, Query, QueryResult,
+};
 use ottla_env::Random;
 use ottla_format::command::{
     AcquireLease, BatchOutcome, BatchRefusal, CommandBody, CommandReply, CommitMerge, LeaseRefusal,
@@ -152,7 +154,7 @@ impl Defect {
 static FIRST_GROUPS: Mutex<BTreeMap<GroupId, QueryResult>> = Mutex::new(BTreeMap::new());
 
 /// The same for the extents of each partition.
-static FIRST_EXTENTS: Mutex<BTreeMap<PartitionId, QueryResult>> = Mutex::new(BTreeMap::new());
+static FIRST_EXTENTS: Mutex<BTreeMap<PartitionId, ExtentPage>> = Mutex::new(BTreeMap::new());
 
 /// The first block of producer ids of this run.
 static FIRST_PRODUCER_IDS: Mutex<Option<ProducerId>> = Mutex::new(None);
@@ -379,10 +381,15 @@ impl ControlPlane for DefectiveControlPlane {
                 let found = self.inner.query(Query::GroupMetadata(group.clone())).await?;
                 Ok(lock(&FIRST_GROUPS).entry(group).or_insert(found).clone())
             }
-            (Defect::ExtentsReadFromFollower, Query::FindExtents(find)) => {
-                let partition = find.partition;
-                let found = self.inner.query(Query::FindExtents(find)).await?;
-                Ok(lock(&FIRST_EXTENTS).entry(partition).or_insert(found).clone())
+            (Defect::ExtentsReadFromFollower, Query::LocateExtents(locate)) => {
+                let mut found = self.inner.query(Query::LocateExtents(locate.clone())).await?;
+                if let QueryResult::ExtentPages(located) = &mut found {
+                    let mut first = lock(&FIRST_EXTENTS);
+                    for (find, page) in locate.finds.iter().zip(&mut located.pages) {
+                        *page = first.entry(find.partition).or_insert(page.clone()).clone();
+                    }
+                }
+                Ok(found)
             }
             (Defect::OffsetsTooHighAfterMove, query @ Query::GroupOffsets { .. }) => {
                 Ok(offsets_after_move(self.inner.query(query).await?))

@@ -34,7 +34,7 @@ impl History {
     /// Records a query, whether it is answered or not.
     pub fn record_query(&mut self, query: &Query) {
         match query {
-            Query::FindExtents(_) => self.extent_queries += 1,
+            Query::FindExtents(_) | Query::LocateExtents(_) => self.extent_queries += 1,
             Query::ReportMissing(object) => self.missing_objects.push(*object),
             Query::TopicSizes(topics) => self.sized_topics.extend(topics),
             Query::Applied => self.applied_queries += 1,

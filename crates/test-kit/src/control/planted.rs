@@ -53,18 +53,28 @@ impl MemoryControl {
 impl Machine {
     /// The result of a query, with the last stable offset that a test gave its partition.
     pub fn with_last_stable(&self, query: &Query, mut result: QueryResult) -> QueryResult {
-        let partition = match query {
-            Query::PartitionBounds(partition) | Query::FindTimestamp(partition, _) => partition,
-            Query::FindExtents(find) => &find.partition,
+        let partitions = match query {
+            Query::PartitionBounds(partition) | Query::FindTimestamp(partition, _) => {
+                vec![*partition]
+            }
+            Query::FindExtents(find) => vec![find.partition],
+            Query::LocateExtents(locate) => {
+                locate.finds.iter().map(|find| find.partition).collect()
+            }
             _ => return result,
         };
-        let bounds = match &mut result {
-            QueryResult::PartitionBounds(bounds) => bounds.as_mut(),
-            QueryResult::Extents(page) => page.bounds.as_mut(),
-            _ => None,
+        let all_bounds = match &mut result {
+            QueryResult::PartitionBounds(bounds) => vec![bounds],
+            QueryResult::Extents(page) => vec![&mut page.bounds],
+            QueryResult::ExtentPages(located) => {
+                located.pages.iter_mut().map(|page| &mut page.bounds).collect()
+            }
+            _ => Vec::new(),
         };
-        if let Some((bounds, last_stable)) = bounds.zip(self.last_stable.get(partition)) {
-            bounds.last_stable = *last_stable;
+        for (partition, bounds) in partitions.iter().zip(all_bounds) {
+            if let Some((bounds, stable)) = bounds.as_mut().zip(self.last_stable.get(partition)) {
+                bounds.last_stable = *stable;
+            }
         }
         result
     }

@@ -64,9 +64,10 @@ impl Script {
     pub fn hangs(&mut self, query: &Query) -> bool {
         match query {
             Query::RenewSession(_) => std::mem::take(&mut self.next_renewal_hangs),
-            Query::FindExtents(_) | Query::FindTimestamp(..) | Query::PartitionBounds(_) => {
-                self.extent_queries_hang
-            }
+            Query::FindExtents(_)
+            | Query::LocateExtents(_)
+            | Query::FindTimestamp(..)
+            | Query::PartitionBounds(_) => self.extent_queries_hang,
             _ => false,
         }
     }

@@ -4,6 +4,7 @@ mod aborted;
 mod damage;
 mod extents;
 mod fetching;
+mod locating;
 mod merged_requests;
 mod offsets;
 mod read_ahead;

@@ -8,6 +8,7 @@ mod golden;
 mod inline;
 mod inspection;
 mod jobs;
+mod locating;
 mod merges;
 mod mirrors;
 mod namespace_limits;
@@ -135,7 +136,7 @@ fn queries() -> Vec<Query> {
     .chain(documents::queries())
     .chain([mirrors::queries(), namespace_limits::queries()].concat())
     .chain([Query::TableLanes])
-    .chain(inline::queries())
+    .chain([inline::queries(), locating::queries().into()].concat())
     .collect::<Vec<_>>()
 }
 
@@ -318,6 +319,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(namespace_limits::results());
     results.push(QueryResult::TableLanes(5));
     results.push(inline::result());
+    results.push(locating::result());
     results
 }
 
