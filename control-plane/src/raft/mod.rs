@@ -17,6 +17,7 @@
 //! | [`progress`] | the entries that a node has reached, for checks |
 //! | `command_counters`, `state_gauges` | metrics |
 
+mod admission_facts;
 mod append_receiver;
 mod append_sender;
 pub mod ask_leader;

@@ -18,6 +18,7 @@ use ottla_format::raft_entry::{AppliedPosition, LogId};
 use ottla_model::AppliedIndex;
 use tokio::sync::watch;
 
+use super::admission_facts::AdmissionFacts;
 use super::early_replies::EarlyReplies;
 use crate::state::State;
 use crate::state::change_tracker::DirtyKeys;
@@ -27,6 +28,7 @@ use crate::watch::{StateWatch, Watches};
 #[derive(Clone, Debug)]
 pub struct StateMachine {
     inner: Arc<Mutex<StateMachineInner>>,
+    facts: Arc<AdmissionFacts>,
     watches: Watches,
     early_replies: EarlyReplies,
     applied: watch::Sender<AppliedIndex>,
@@ -50,11 +52,14 @@ impl StateMachine {
     /// Begins with a state that was loaded, or an empty one.
     pub fn new(state: State, position: AppliedPosition) -> Self {
         let applied = state.applied();
+        let facts = Arc::new(AdmissionFacts::default());
+        facts.follow(&state);
         let inner = StateMachineInner { state, position, last_non_tick: applied, inline_bytes: 0 };
         let inner = Arc::new(Mutex::new(inner));
         let copied = Arc::clone(&inner);
         Self {
             inner,
+            facts,
             watches: Watches::new(applied, move || lock(&copied).state.clone()),
             early_replies: EarlyReplies::default(),
             applied: watch::Sender::new(applied),
@@ -76,6 +81,11 @@ impl StateMachine {
     /// Calls `read` on the state itself, under its lock: for short questions only.
     pub fn with<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.lock().state)
+    }
+
+    /// The facts for the admission of proposals.
+    pub(crate) fn facts(&self) -> &AdmissionFacts {
+        &self.facts
     }
 
     /// The last applied entry that was more than a tick. An older copy of the files that lacks only
@@ -179,6 +189,7 @@ impl StateMachine {
         {
             let mut inner = self.lock();
             inner.last_non_tick = applied;
+            self.facts.follow(&state);
             inner.state = state;
             inner.position = position;
         }

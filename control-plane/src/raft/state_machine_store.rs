@@ -153,6 +153,7 @@ impl StateMachineStore {
                 replies.push((responder, reply));
             }
             self.gauges.set(&inner.state);
+            self.machine.facts().follow(&inner.state);
             inner.state.applied()
         };
         self.machine.publish(applied, changes);

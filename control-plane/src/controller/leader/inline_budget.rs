@@ -18,13 +18,9 @@ use tokio::time::Instant;
 use crate::limits::{INLINE_IN_FLIGHT_BYTES_MAX, INLINE_LAG_MAX};
 use crate::raft::StateMachine;
 use crate::state::State;
-use crate::state::semantics::{INLINE_BYTES_MAX, inline_bytes_added};
 
 /// The time over which the use of each broker is measured.
 const PERIOD: Duration = Duration::from_secs(1);
-
-/// The state holds the inline bytes of so many seconds at the cluster's rate, within the bounds of its feature level.
-const SECONDS_HELD: u64 = 3;
 
 /// The grants shrink from this part of a bound on, in percent.
 const SHRINK_FROM_PERCENT: u64 = 65;
@@ -64,7 +60,7 @@ impl InlineBudget {
         let CommandBody::CommitInline(flush) = &mut command else { return propose(command) };
         let bytes = u32::try_from(flush.record_bytes()).unwrap_or(u32::MAX);
         let room = Arc::clone(&self.in_flight).try_acquire_many_owned(bytes);
-        if room.is_err() || self.machine.with(fill_percent) >= 100 {
+        if room.is_err() || self.machine.facts().inline_fill_percent() >= 100 {
             // Only the state machine can decline: an earlier send of the flush may be stored.
             flush.batches.clear();
         } else {
@@ -79,18 +75,11 @@ impl InlineBudget {
 
     /// The bytes per second that a broker may write inline.
     pub fn grant(&self, broker: BrokerId, archive_lag: Option<Duration>) -> u64 {
-        let (configs, fill) =
-            self.machine.with(|state| (state.inline_configs(), fill_percent(state)));
+        let configs = self.machine.with(State::inline_configs);
+        let fill = self.machine.facts().inline_fill_percent();
         let lag = archive_lag.unwrap_or_default().as_millis() * 100 / INLINE_LAG_MAX.as_millis();
         self.usage.lock().grant(broker, configs, fill.max(lag as u64), Instant::now())
     }
-}
-
-/// The inline bytes of a state, in percent of those that its budget may cause.
-fn fill_percent(state: &State) -> u64 {
-    let most = INLINE_BYTES_MAX + inline_bytes_added(state.feature_level());
-    let held = (state.inline_configs().cluster_rate * SECONDS_HELD).clamp(INLINE_BYTES_MAX, most);
-    state.inline_weight() * 100 / held
 }
 
 impl BrokerUsage {

@@ -28,7 +28,6 @@ use crate::controller::ownership::proof::ProofGate;
 use crate::controller::proposer::Proposer;
 use crate::limits::{NAMESPACE_COUNT_AGE_MAX, NAMESPACE_COUNT_CHEAP, NAMESPACE_COUNT_PAUSE_FACTOR};
 use crate::raft::StateMachine;
-use crate::state::State;
 use crate::state::namespace_usage::{HeldAmount, NamespaceGrowth, may_grow_namespace};
 
 type HeldAmounts = BTreeMap<NamespaceName, HeldAmount>;
@@ -86,7 +85,7 @@ impl NamespaceBounds {
 
     /// Whether a command must go through [`Self::propose`].
     pub fn applies_to(&self, command: &CommandBody) -> bool {
-        may_grow_namespace(command) && self.machine.with(State::has_namespace_entries)
+        may_grow_namespace(command) && self.machine.facts().has_namespaces()
     }
 
     /// Proposes a command, or refuses it. Later commands can pass one that waits for a count.
