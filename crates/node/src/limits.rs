@@ -91,6 +91,25 @@ pub const CACHE_SHARE: u64 = 8;
 /// The smallest default of the cache: two objects of the default size.
 pub const CACHE_BYTES_MIN: u64 = 16 << 20;
 
+/// From this memory limit on, every bound has its full size, and some grow further.
+pub const GROWTH_FROM_BYTES: u64 = 4 << 30;
+
+/// They grow over so many further bytes, up to a limit of 32 GiB. The cache then holds four seconds of 1 GB/s.
+pub const GROWTH_BYTES_MAX: u64 = 28 << 30;
+
+/// Without a limit of its own, a node grows into one part in this many of the machine's further memory. Other nodes may
+/// run there, too.
+pub const SHARED_MACHINE_SHARE: u64 = 4;
+
+/// The most bytes of idle buffers: the windows of the largest merge, and its outputs.
+pub const IDLE_BUFFERS_BYTES_MAX: u64 = 3 << 29;
+
+/// A buffer that stays idle for this long, or for twice as long, is freed. The passes of a busy cluster are more frequent.
+pub const IDLE_BUFFER_LIFE: Duration = Duration::from_secs(120);
+
+/// The interval at which the metric of idle buffers is set.
+pub const IDLE_BUFFERS_REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
 /// The time before a certificate's expiry at which `ottla cluster health` warns.
 pub const CERTIFICATE_WARNING_MAX: Duration = Duration::from_secs(14 * 86_400);
 

@@ -14,7 +14,8 @@ pub const CONNECTIONS: ScaledBound = ScaledBound::new(2_500, CONNECTIONS_MAX_DEF
 
 /// The default for unread responses. The longest response to a Fetch fits.
 pub const RESPONSES_BYTES: ScaledBound =
-    ScaledBound::new(RESPONSES_BYTES_MIN, RESPONSES_BYTES_DEFAULT);
+    ScaledBound::new(RESPONSES_BYTES_MIN, RESPONSES_BYTES_DEFAULT)
+        .growing_to(4 * RESPONSES_BYTES_DEFAULT);
 
 /// Fetch, JoinGroup and SyncGroup requests. A budget accepts a frame of half its size.
 pub const REQUESTS_BYTES: ScaledBound =

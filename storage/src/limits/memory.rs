@@ -1,4 +1,4 @@
-//! The bounds of this crate that shrink on a node with little memory, each with the reason for its smallest size.
+//! The bounds of this crate that follow the memory of a node, each with the reason for its smallest size.
 
 use ottla_control_api::{MERGED_OBJECT_BYTES, OUTPUT_EXCESS_BYTES};
 use ottla_wire::limits::FRAME_BYTES_MAX;
@@ -16,28 +16,35 @@ pub const LONGEST_FRAME_BUDGET_MIN: usize = 128 << 20;
 
 /// The default of the write path's budget. The longest frame fits.
 pub const PRODUCE_BYTES: ScaledBound =
-    ScaledBound::new(LONGEST_FRAME_BUDGET_MIN, BUDGET_BYTES_DEFAULT);
+    ScaledBound::new(LONGEST_FRAME_BUDGET_MIN, BUDGET_BYTES_DEFAULT)
+        .growing_to(4 * BUDGET_BYTES_DEFAULT);
 
 /// Blocks that fetches of recent data hold. One whole fetch fits.
-pub const TAIL_BLOCKS: ScaledBound = ScaledBound::new(FETCH_BLOCKS_MAX, TAIL_BLOCKS_MAX);
+pub const TAIL_BLOCKS: ScaledBound =
+    ScaledBound::new(FETCH_BLOCKS_MAX, TAIL_BLOCKS_MAX).growing_to(4 * TAIL_BLOCKS_MAX);
 
 /// Blocks that fetches of older data hold. One whole fetch fits.
-pub const CATCH_UP_BLOCKS: ScaledBound = ScaledBound::new(FETCH_BLOCKS_MAX, CATCH_UP_BLOCKS_MAX);
+pub const CATCH_UP_BLOCKS: ScaledBound =
+    ScaledBound::new(FETCH_BLOCKS_MAX, CATCH_UP_BLOCKS_MAX).growing_to(4 * CATCH_UP_BLOCKS_MAX);
 
 /// Blocks in flight for deep read-aheads. The cache of a small node has no room for those.
-pub const DEEP_READ_AHEAD_BLOCKS: ScaledBound = ScaledBound::new(0, DEEP_READ_AHEAD_BLOCKS_MAX);
+pub const DEEP_READ_AHEAD_BLOCKS: ScaledBound =
+    ScaledBound::new(0, DEEP_READ_AHEAD_BLOCKS_MAX).growing_to(4 * DEEP_READ_AHEAD_BLOCKS_MAX);
 
 /// Blocks that look-ups by timestamp hold. An extent of the default object size fits.
 pub const TIMESTAMP_BLOCKS: ScaledBound = ScaledBound::new(16, TIMESTAMP_BLOCKS_MAX);
 
 /// Blocks of each read class for other brokers. The share of one broker fits.
-pub const PEERS_BLOCKS: ScaledBound = ScaledBound::new(PEER_BLOCKS_MAX, PEERS_BLOCKS_MAX);
+pub const PEERS_BLOCKS: ScaledBound =
+    ScaledBound::new(PEER_BLOCKS_MAX, PEERS_BLOCKS_MAX).growing_to(4 * PEERS_BLOCKS_MAX);
 
 /// The multiple of its size that a response may keep in memory. More responses are copied at the small end.
 pub const PINNED_SHARE: ScaledBound = ScaledBound::new(2, PINNED_SHARE_MIN as usize);
 
-/// The windows of a merge. At the small end, an object of the default size takes 12 requests instead of 3.
-pub const MERGE_WINDOWS_BYTES: ScaledBound = ScaledBound::new(33 << 20, MERGE_READ_BYTES as usize);
+/// The windows of a merge. At the small end, an object of the default size takes 12 requests instead of 3. At
+/// the large end, the most inputs of a merge have a MiB each.
+pub const MERGE_WINDOWS_BYTES: ScaledBound =
+    ScaledBound::new(33 << 20, MERGE_READ_BYTES as usize).growing_to(1 << 30);
 
 /// The smallest window. A merge with the most inputs stays within [`MERGE_WINDOWS_BYTES`].
 pub const MERGE_WINDOW_FLOOR: ScaledBound = ScaledBound::new(32 << 10, MERGE_WINDOW_MIN as usize);

@@ -60,7 +60,7 @@ section! {
         connections_max_idle: Duration = "10m", range "1s" to "1d";
         /// Memory for responses that clients have not read yet; also the maximum response size.
         /// When it is full, responses above 16 KiB wait, and a client that reads nothing for 10
-        /// seconds is disconnected. A small `node.memory_limit` lowers the default.
+        /// seconds is disconnected. The default follows `node.memory_limit`.
         answer_bytes: ByteSize = "256MiB", range "64MiB" to "1TiB";
     }
 }

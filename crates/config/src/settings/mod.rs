@@ -53,7 +53,7 @@ section! {
         data_dir: PathBuf = "./ottla-data", flag "data-dir";
         /// Memory that `ottla server` may use. Below 4 GiB, the defaults of `produce.budget_bytes`,
         /// `cache.bytes`, `kafka.answer_bytes` and `kafka.connections_max` shrink with it, and so do
-        /// the bounds without a setting. Not set: the limit of the process's cgroup, or else the
+        /// the bounds without a setting. From there to 32 GiB, the first three grow. Not set: the limit of the process's cgroup, or else the
         /// machine's memory.
         memory_limit: Option<ByteSize> = "", range "64MiB" to "1024TiB";
     }
@@ -218,8 +218,8 @@ section! {
         /// requests.
         uploads_max: u32 = "16", range "1" to "1024";
         /// Memory for records that are received but not yet durable. When it is full, producers
-        /// wait. Below 128 MiB, a Produce request larger than half of it is rejected. A small
-        /// `node.memory_limit` lowers the default.
+        /// wait. Below 128 MiB, a Produce request larger than half of it is rejected. The default
+        /// follows `node.memory_limit`.
         budget_bytes: ByteSize = "256MiB", range "8MiB" to "1TiB";
         /// Decompress and validate compressed batches above 64 KiB; smaller ones are always
         /// validated. If disabled, a malformed batch can block consumers, and a wrong header can
@@ -241,7 +241,7 @@ section! {
 section! {
     /// The read cache, which holds blocks of objects for fetches.
     pub struct Cache in "cache" {
-        /// Memory for the read cache. A small `node.memory_limit` lowers the default.
+        /// Memory for the read cache. The default follows `node.memory_limit`.
         bytes: ByteSize = "256MiB", range "1MiB" to "1TiB";
     }
 }

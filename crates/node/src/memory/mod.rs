@@ -2,10 +2,11 @@
 //!
 //! The cache gets a fixed share. All other bounds move together between their smallest and their full size
 //! ([`MemoryScale`]), up to the largest scale at which their sum and a reserve fit the limit. A size in the settings
-//! never changes: it takes its part first.
+//! never changes: it takes its part first. Above [`GROWTH_FROM_BYTES`], the cache and the bounds on records keep growing.
 //!
 //! Only the binary makes a plan. Simulations and embedded nodes have the full sizes, and never read the machine.
 
+mod buffers;
 mod machine;
 #[cfg(test)]
 mod tests;
@@ -23,12 +24,16 @@ use ottla_storage::limits::{
 
 use crate::http_listeners::HttpListenerOptions;
 use crate::limits::{
-    ALLOCATOR_SHARE, CACHE_BYTES_MIN, CACHE_SHARE, CONTROLLER_RESERVE_BYTES, PROCESS_RESERVE_BYTES,
+    ALLOCATOR_SHARE, CACHE_BYTES_MIN, CACHE_SHARE, CONTROLLER_RESERVE_BYTES, GROWTH_BYTES_MAX,
+    GROWTH_FROM_BYTES, PROCESS_RESERVE_BYTES, SHARED_MACHINE_SHARE,
 };
 
 pub use machine::MachineMemory;
 
 const MIB: u64 = 1 << 20;
+
+/// The origin of a limit that other processes share.
+const OF_MACHINE: &str = "the machine";
 
 /// The settings whose defaults follow the limit. Their values stand in this order.
 const SIZES: [&str; 3] = ["produce.budget_bytes", "cache.bytes", "kafka.answer_bytes"];
@@ -57,7 +62,7 @@ impl MemoryPlan {
         let (limit, source) = match (config.node.memory_limit, machine) {
             (Some(limit), _) => (limit.0, "node.memory_limit"),
             (None, Some(MachineMemory { bytes, is_cgroup: true })) => (bytes, "the cgroup"),
-            (None, machine) => (machine?.bytes, "the machine"),
+            (None, machine) => (machine?.bytes, OF_MACHINE),
         };
         let values = [config.produce.budget_bytes, config.cache.bytes, config.kafka.answer_bytes];
         let mut plan = Self {
@@ -71,7 +76,9 @@ impl MemoryPlan {
             is_controller: config.node.roles.has(Role::Controller),
             scale: MemoryScale::SMALLEST,
         };
-        let fitting = MemoryScale::descending().find(|scale| plan.all_bytes(*scale) <= limit);
+        let grown = MemoryScale::grown_by(plan.growth_bytes() * 100 / GROWTH_BYTES_MAX);
+        let fitting = MemoryScale::descending()
+            .find(|scale| *scale <= grown && plan.all_bytes(*scale) <= limit);
         plan.scale = fitting.unwrap_or(MemoryScale::SMALLEST);
         Some(plan)
     }
@@ -99,9 +106,16 @@ impl MemoryPlan {
         self.limit.saturating_sub(self.load_bytes(self.scale)).clamp(self.limit / 4, self.limit / 2)
     }
 
+    /// The part of the limit that lets bounds grow beyond their full size.
+    fn growth_bytes(&self) -> u64 {
+        let share = if self.source == OF_MACHINE { SHARED_MACHINE_SHARE } else { 1 };
+        (self.limit.saturating_sub(GROWTH_FROM_BYTES) / share).min(GROWTH_BYTES_MAX)
+    }
+
     /// The defaults of [`SIZES`], in whole MiB.
     fn defaults(&self, scale: MemoryScale) -> [u64; 3] {
-        let cache = (self.limit / CACHE_SHARE).clamp(CACHE_BYTES_MIN, CACHE_BYTES_DEFAULT as u64);
+        let cache = (self.limit / CACHE_SHARE).clamp(CACHE_BYTES_MIN, CACHE_BYTES_DEFAULT as u64)
+            + self.growth_bytes() / CACHE_SHARE;
         let sizes = [PRODUCE_BYTES.at(scale) as u64, cache, RESPONSES_BYTES.at(scale) as u64];
         sizes.map(|bytes| bytes / MIB * MIB)
     }

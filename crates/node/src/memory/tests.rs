@@ -36,6 +36,22 @@ fn four_gibibytes_change_no_default() {
 }
 
 #[test]
+fn above_four_gibibytes_the_bounds_on_records_grow_and_leave_the_state_its_half() {
+    let sizes = |limit_gib: u64| {
+        let (plan, _) = plan(limit_gib << 10, "");
+        assert_eq!((plan.problem(), plan.warning()), (None, None));
+        assert_eq!(plan.state_bytes_max(), limit_gib << 29);
+        assert!(plan.load_bytes(plan.scale) + plan.idle_buffers_bytes() <= limit_gib << 29);
+        plan.sizes(plan.scale).map(|bytes| bytes / MIB)
+    };
+    assert_eq!(sizes(11), [448, 1_152, 448]);
+    assert_eq!([sizes(32), sizes(512)], [[1_024, 3_840, 1_024]; 2]);
+    let machine = MachineMemory { bytes: 32 << 30, is_cgroup: false };
+    let shared = MemoryPlan::new(&Sources::default().load().unwrap(), Some(machine)).unwrap();
+    assert_eq!(shared.sizes(shared.scale).map(|bytes| bytes / MIB), sizes(11));
+}
+
+#[test]
 fn chosen_values_are_printed_and_valid_as_settings() {
     let printed = plan(1_024, "").1.to_toml(false);
     for line in ["budget_bytes = \"128MiB\"", "\nbytes = \"128MiB\"", "connections_max = 2500"] {

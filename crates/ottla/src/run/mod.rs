@@ -103,6 +103,7 @@ async fn until_stopped(
     {
         tracing::warn!(%error, "cannot record the settings in the data directory: pass --config to commands");
     }
+    let _buffers = memory.as_ref().map(|memory| memory.keep_buffers(node.metrics()));
     if let Some(memory) = memory {
         let is_broker = options.cluster.roles.has(Role::Broker);
         let connections_max = is_broker.then_some(options.broker.edge.connections_max);
