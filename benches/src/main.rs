@@ -29,6 +29,7 @@
 //! | `embedded` | the library's first record and memory, beside Spring's embedded Kafka; its speed with and without a port |
 //! | `http` | look-ups and memory of the schema registry; produce over REST; validation of Avro |
 //! | `iceberg` | a table of Avro records beside the Connect sink of Apache Iceberg: processor time and memory |
+//! | `life`, `life-http` | the processor time of a byte's produce, merge, read and deletion in three zones, with and without TLS |
 //! | `link` | a link beside MirrorMaker 2: processor time and lag; its memory with 10,000 partitions |
 //! | `outbox` | the outbox relay beside Debezium: rows per second and memory |
 //! | `pipeline` | a pipeline beside three stages that are chained by hand with transactions: rate and latency |
@@ -38,7 +39,6 @@
 //!
 //! | Case | Measures |
 //! | --- | --- |
-//! | `life` | the processor time of a byte's produce, merges, read and deletion |
 //! | `offered` | throughput, latency and cost of a default and a tuned Java producer, against the offered load |
 //! | `single-records` | the latency of records of three sizes, after a pause, with 10 ms between zones, and during a restart |
 //! | `clients` | producers of ten client libraries at full speed |
@@ -66,6 +66,7 @@
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
 mod cases;
+mod floor;
 mod java_load;
 mod publish;
 mod report;
@@ -79,12 +80,13 @@ mod warm_up;
 use std::{env, mem};
 
 use anyhow::{Context, Result, bail, ensure};
+use ottla_tests::store_front::StoreScheme;
 use tokio::time::Instant;
 
 use report::Report;
 use results::{CaseResult, Provenance};
 use side::Side;
-use three_zones::Rivals;
+use three_zones::{Rivals, ZoneSetup};
 
 /// Records of a large load.
 const RECORDS: u64 = 800_000;
@@ -117,8 +119,7 @@ const DEFAULT_CASES: [&str; 13] = [
 ];
 
 /// The cases that run on [`Rivals`].
-const ZONE_CASES: [&str; 9] = [
-    "life",
+const ZONE_CASES: [&str; 8] = [
     "offered",
     "single-records",
     "clients",
@@ -165,7 +166,7 @@ async fn measure(cases: &[String]) -> Result<()> {
         let ran = if ZONE_CASES.contains(&case.as_str()) {
             let running = match &mut rivals {
                 Some(running) => running,
-                None => rivals.insert(Rivals::start(&bench.sides).await?),
+                None => rivals.insert(Rivals::start(&bench.sides, ZoneSetup::USUAL).await?),
             };
             run_zone_case(&mut bench, running, case).await
         } else {
@@ -195,7 +196,6 @@ async fn measure(cases: &[String]) -> Result<()> {
 
 async fn run_zone_case(bench: &mut Bench, rivals: &mut Rivals, case: &str) -> Result<()> {
     match case {
-        "life" => cases::life::run(bench, rivals).await,
         "offered" => cases::offered::run(bench, rivals).await,
         "single-records" => cases::single_records::run(bench, rivals).await,
         "clients" => cases::clients::run(bench, rivals).await,
@@ -230,12 +230,14 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "embedded" => cases::embedded::run(bench).await,
         "http" => cases::http::run(bench).await,
         "iceberg" => Box::pin(cases::iceberg::run(bench)).await,
+        "life" => cases::life::run(bench, StoreScheme::Https).await,
+        "life-http" => cases::life::run(bench, StoreScheme::Http).await,
         "link" => cases::link::run(bench).await,
         "outbox" => Box::pin(cases::outbox::run(bench)).await,
         "pipeline" => cases::pipeline::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, link, outbox, pipeline, recovery, remote, {}",
+            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, life, life-http, link, outbox, pipeline, recovery, remote, {}",
             DEFAULT_CASES.join(", "),
             ZONE_CASES.join(", ")
         ),

@@ -4,7 +4,7 @@
 //! other through forwarders in this process, which delay and count the bytes between zones. Clients have the same delay at
 //! the addresses of [`ThreeZones::bootstrap_from`].
 //!
-//! All cases of an invocation share these servers, so each is warmed up once. Those that wait for their turn are idle.
+//! The cases of an invocation share these servers, so each is warmed up once. Those that wait for their turn are idle.
 
 use std::thread;
 use std::time::Duration;
@@ -14,15 +14,16 @@ use ottla_benches::consume::ReadLoad;
 use ottla_benches::produce::{Load, PARTITIONS};
 use ottla_env::delay;
 use ottla_tests::cluster::{Cluster, FIRST_BROKER};
-use ottla_tests::fault_proxy::FaultProxy;
 use ottla_tests::kafka::Kafka;
 use ottla_tests::node_network::{ClientListener, NodeNetwork, ZoneDelays};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Latencies;
 use ottla_tests::raw::RawClient;
+use ottla_tests::store_front::{StoreFront, StoreScheme};
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, remote_store, topic};
+use ottla_tls::testing::TestAuthority;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::block_in_place;
@@ -65,6 +66,25 @@ const PRODUCERS_PER_ZONE: u64 = 2;
 /// The records of a round of the warm-up, in each size of batches.
 const WARM_UP_RECORDS: [(&str, u64); 2] = [("1000000", 60_000), ("16384", 40_000)];
 
+/// The memory of each of Ottla's nodes. Without a limit, each would plan for the whole machine.
+const NODE_MEMORY: &str = "4GiB";
+
+/// The ways in which the servers of cases differ.
+#[derive(Clone, Copy, Debug)]
+pub struct ZoneSetup {
+    /// Of Ottla's store.
+    pub store: StoreScheme,
+    /// Whether Kafka's nodes replicate over TLS.
+    pub has_kafka_tls: bool,
+    /// Environment variables of Ottla's nodes.
+    pub ottla: &'static [(&'static str, &'static str)],
+}
+
+impl ZoneSetup {
+    /// A cloud's store always has HTTPS. Kafka can do without TLS.
+    pub const USUAL: Self = Self { store: StoreScheme::Https, has_kafka_tls: false, ottla: &[] };
+}
+
 /// The servers of all sides.
 pub struct Rivals(Vec<ThreeZones>);
 
@@ -82,7 +102,7 @@ pub struct ThreeZones {
 
 enum ZoneNodes {
     Kafka(Vec<Kafka>),
-    Ottla { cluster: Cluster, s3: Box<Versitygw>, _proxy: FaultProxy },
+    Ottla { cluster: Cluster, s3: Box<Versitygw>, _front: StoreFront },
 }
 
 /// The counters at the beginning of a measurement.
@@ -91,6 +111,7 @@ pub struct UsageMeter {
     request_dollars: f64,
     crossed_bytes: u64,
     cpu_seconds: [f64; 2],
+    broker_cpu_seconds: Vec<f64>,
 }
 
 /// What a load has taken.
@@ -98,6 +119,8 @@ pub struct ZoneUsage {
     pub seconds: f64,
     /// Of all nodes.
     pub cpu_seconds: f64,
+    /// Of each of Ottla's brokers, in the order of [`ZONES`].
+    pub broker_cpu_seconds: Vec<f64>,
     /// Of the S3 server.
     pub store_cpu_seconds: f64,
     /// The bytes between zones for each produced byte.
@@ -106,12 +129,24 @@ pub struct ZoneUsage {
     pub dollars: f64,
 }
 
+impl ZoneUsage {
+    /// The usage without the processor time that idle nodes take in as many seconds.
+    pub fn beyond(mut self, idle: &Self) -> Self {
+        let share = self.seconds / idle.seconds;
+        self.cpu_seconds = (self.cpu_seconds - share * idle.cpu_seconds).max(0.0);
+        for (busy, idle) in self.broker_cpu_seconds.iter_mut().zip(&idle.broker_cpu_seconds) {
+            *busy = (*busy - share * idle).max(0.0);
+        }
+        self
+    }
+}
+
 impl Rivals {
-    pub async fn start(sides: &[Side]) -> Result<Self> {
+    pub async fn start(sides: &[Side], setup: ZoneSetup) -> Result<Self> {
         let mut all = Vec::new();
         for side in sides {
             println!("starting three zones of {}", side.name());
-            all.push(ThreeZones::start(*side).await?);
+            all.push(ThreeZones::start(*side, setup).await?);
         }
         Ok(Self(all))
     }
@@ -132,24 +167,30 @@ impl Rivals {
 impl ZoneNodes {
     async fn start(
         side: Side,
+        setup: ZoneSetup,
         scratch: &Scratch,
         network: &mut NodeNetwork,
         listeners: &[Vec<ClientListener>],
     ) -> Result<Self> {
         let delay_ms = DELETION_DELAY.as_millis();
         if side == Side::Kafka {
-            let settings = format!("log.segment.delete.delay.ms={delay_ms}\n");
+            let mut settings = format!("log.segment.delete.delay.ms={delay_ms}\n");
+            if setup.has_kafka_tls {
+                settings += &replication_over_tls(scratch, &listeners[0])?;
+            }
             return Ok(Self::Kafka(
                 Kafka::start_cluster(scratch, listeners, network, &settings).await?,
             ));
         }
-        let s3 = Box::new(Versitygw::start_new(scratch).await?);
-        let proxy = remote_store::start(&s3, 1).await?;
+        let s3 = Box::new(Versitygw::start_keeping_alive(scratch).await?);
+        let front = StoreFront::start(scratch, &s3, setup.store, remote_store::LATENCY)?;
         let prepare = |_, mut node: Ottla| {
             node.set_binary(side.binary());
             node.set_env("OTTLA__SWEEP__CONDEMNED_DELAY", &format!("{delay_ms}ms"));
+            node.set_env("OTTLA__NODE__MEMORY_LIMIT", NODE_MEMORY);
+            setup.ottla.iter().for_each(|(name, value)| node.set_env(name, value));
             let address = network.forward_to(node.rpc_address().parse()?)?;
-            Ok(node.on_s3_at(&proxy.endpoint()).reached_at(address))
+            Ok(front.serve(node).reached_at(address))
         };
         let mut cluster = Cluster::with_nodes(scratch, ZONES.len(), &ZONES, prepare)?;
         for (broker, listeners) in cluster.brokers.iter_mut().zip(listeners) {
@@ -160,12 +201,12 @@ impl ZoneNodes {
             let advertised = list(ClientListener::advertised_entry);
             broker.set_env("OTTLA__KAFKA__ADVERTISED_LISTENERS", &advertised);
         }
-        Ok(Self::Ottla { cluster, s3, _proxy: proxy })
+        Ok(Self::Ottla { cluster, s3, _front: front })
     }
 }
 
 impl ThreeZones {
-    async fn start(side: Side) -> Result<Self> {
+    async fn start(side: Side, setup: ZoneSetup) -> Result<Self> {
         let scratch = Scratch::new(&format!("bench-zones-{}", side.name()))?;
         let mut network = NodeNetwork::with_delays(between_all_zones(ZONE_DELAY));
         let mut listeners = Vec::new();
@@ -174,7 +215,7 @@ impl ThreeZones {
             let of_broker = zones.map(|clients| network.client_listener(clients, broker));
             listeners.push(of_broker.collect::<Result<Vec<_>>>()?);
         }
-        let nodes = ZoneNodes::start(side, &scratch, &mut network, &listeners).await?;
+        let nodes = ZoneNodes::start(side, setup, &scratch, &mut network, &listeners).await?;
         let mut servers = Self { side, nodes, network, listeners, topics: 0, scratch };
         servers.start_stopped_nodes().await?;
         let mut warm_up = WarmUp::default();
@@ -350,12 +391,15 @@ impl ThreeZones {
         let begin = Instant::now();
         let crossed_bytes = self.network.crossed_bytes();
         let cpu_seconds = self.cpu_seconds()?;
+        let brokers = self.cluster().into_iter().flat_map(|cluster| &mut cluster.brokers);
+        let broker_cpu_seconds = brokers.map(|broker| broker.process()?.cpu_seconds());
+        let broker_cpu_seconds = broker_cpu_seconds.collect::<Result<_>>()?;
         let mut request_dollars = 0.0;
         for (op, price) in REQUEST_PRICES {
             request_dollars +=
                 price * self.total("ottla_objectstore_requests_total", &[("op", op)]).await?;
         }
-        Ok(UsageMeter { begin, request_dollars, crossed_bytes, cpu_seconds })
+        Ok(UsageMeter { begin, request_dollars, crossed_bytes, cpu_seconds, broker_cpu_seconds })
     }
 
     /// Ends a measurement in which so many bytes were produced.
@@ -364,7 +408,9 @@ impl ThreeZones {
         let of_producers =
             if self.side == Side::Kafka { LEADERS_ELSEWHERE * produced } else { 0.0 };
         let crossed = (now.crossed_bytes - since.crossed_bytes) as f64 + of_producers;
+        let of_brokers = now.broker_cpu_seconds.iter().zip(&since.broker_cpu_seconds);
         Ok(ZoneUsage {
+            broker_cpu_seconds: of_brokers.map(|(now, before)| now - before).collect(),
             seconds: (now.begin - since.begin).as_secs_f64(),
             cpu_seconds: now.cpu_seconds[0] - since.cpu_seconds[0],
             store_cpu_seconds: now.cpu_seconds[1] - since.cpu_seconds[1],
@@ -377,4 +423,25 @@ impl ThreeZones {
 fn between_all_zones(delay: Duration) -> ZoneDelays {
     let pairs = (0..ZONES.len()).flat_map(|from| (0..ZONES.len()).map(move |to| (from, to)));
     pairs.filter(|(from, to)| from != to).map(|pair| (pair, delay)).collect()
+}
+
+/// The settings with which Kafka's listener between nodes has TLS. Its cipher is that of Ottla's store.
+fn replication_over_tls(scratch: &Scratch, for_clients: &[ClientListener]) -> Result<String> {
+    let authority = TestAuthority::new("kafka");
+    let own = authority.server(&["127.0.0.1"]);
+    let keys = scratch.path().join("kafka.pem");
+    let trusted = scratch.path().join("kafka-ca.pem");
+    std::fs::write(&keys, own.key + &own.certificate)?;
+    std::fs::write(&trusted, authority.pem())?;
+    let plain: Vec<_> =
+        for_clients.iter().map(|listener| format!("{}:PLAINTEXT", listener.name)).collect();
+    Ok(format!(
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NODES:SSL,{}\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={}\n\
+         ssl.truststore.type=PEM\nssl.truststore.location={}\n\
+         ssl.cipher.suites=TLS_AES_128_GCM_SHA256\n",
+        plain.join(","),
+        keys.display(),
+        trusted.display()
+    ))
 }

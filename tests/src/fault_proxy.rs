@@ -55,6 +55,13 @@ pub struct ProxyFaults {
     pub latency: Duration,
 }
 
+/// The latency of one request, for a [median](ProxyFaults::latency).
+pub(crate) fn draw_latency(random: &Random, median: Duration) -> Duration {
+    // From half of it up to all of it.
+    let longest = if random.chance(0.02) { 4.44 } else { 1.33 };
+    random.jitter(median.mul_f64(longest))
+}
+
 /// Counts of requests and faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestCounts {
@@ -209,9 +216,7 @@ impl Shared {
             delay(Duration::from_millis(self.random.below(millis + 1))).await;
         }
         if !rates.latency.is_zero() {
-            // From half of it up to all of it.
-            let longest = if self.random.chance(0.02) { 4.44 } else { 1.33 };
-            delay(self.random.jitter(rates.latency.mul_f64(longest))).await;
+            delay(draw_latency(&self.random, rates.latency)).await;
         }
         match fault {
             RequestFault::Lost => return reset(client),

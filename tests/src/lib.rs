@@ -37,6 +37,7 @@ mod route;
 pub mod s3_server;
 pub mod security;
 pub mod server;
+pub mod store_front;
 pub mod versitygw;
 
 pub mod advice;

@@ -11,7 +11,7 @@ use crate::fault_proxy::{FaultProxy, ProxyFaults};
 use crate::versitygw::Versitygw;
 
 /// The median; the proxy's 99th percentile is 3.3 times as long.
-const LATENCY: Duration = Duration::from_millis(60);
+pub const LATENCY: Duration = Duration::from_millis(60);
 
 /// No faults, but the latency of a remote store: for a proxy whose faults end.
 pub fn latency() -> ProxyFaults {

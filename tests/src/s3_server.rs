@@ -29,6 +29,7 @@ pub enum S3Software {
 #[derive(Debug)]
 pub struct S3Server {
     software: S3Software,
+    keeps_alive: bool,
     folder: PathBuf,
     log: PathBuf,
     port: u16,
@@ -41,15 +42,28 @@ impl S3Server {
         Self::start(scratch, S3Software::Versitygw).await
     }
 
+    /// The same, whose connections carry several requests, as those of a cloud's store.
+    pub async fn start_keeping_alive(scratch: &Scratch) -> Result<Self> {
+        Self::start_with(scratch, S3Software::Versitygw, true).await
+    }
+
     /// Starts this software with an empty bucket.
     pub async fn start(scratch: &Scratch, software: S3Software) -> Result<Self> {
+        Self::start_with(scratch, software, false).await
+    }
+
+    async fn start_with(
+        scratch: &Scratch,
+        software: S3Software,
+        keeps_alive: bool,
+    ) -> Result<Self> {
         let folder = scratch.path().join("s3");
         // A bucket is a folder of its folder.
         fs::create_dir_all(folder.join(BUCKET))?;
         let log = scratch.path().join(format!("{}.log", software.name()));
         let port = ports::free()?;
-        let process = software.start(&folder, &log, port).await?;
-        Ok(Self { software, folder, log, port, process })
+        let process = software.start(&folder, &log, port, keeps_alive).await?;
+        Ok(Self { software, keeps_alive, folder, log, port, process })
     }
 
     /// `kill -9`, and starts it again on the same port.
@@ -57,7 +71,8 @@ impl S3Server {
         if self.process.id().is_ok() {
             self.process.kill().await?;
         }
-        self.process = self.software.start(&self.folder, &self.log, self.port).await?;
+        self.process =
+            self.software.start(&self.folder, &self.log, self.port, self.keeps_alive).await?;
         Ok(())
     }
 
@@ -91,11 +106,18 @@ impl S3Software {
         }
     }
 
-    async fn start(self, folder: &Path, log: &Path, port: u16) -> Result<Process> {
+    async fn start(
+        self,
+        folder: &Path,
+        log: &Path,
+        port: u16,
+        keeps_alive: bool,
+    ) -> Result<Process> {
         let mut command = Command::new(tool(&format!("bin/{}", self.name()))?);
         let address = format!("127.0.0.1:{port}");
         match self {
             Self::Versitygw => {
+                command.args(keeps_alive.then_some("--keep-alive"));
                 command.args(["--port", &address, "--quiet", "posix"]);
                 command.env("ROOT_ACCESS_KEY", ACCESS_KEY).env("ROOT_SECRET_KEY", SECRET_KEY);
             }

@@ -20,7 +20,7 @@ use crate::report::Row;
 use crate::results::{self, CaseResult, Provenance};
 use crate::spread::{cell, ratio, ratio_cell, table};
 use crate::targets::zones::{
-    BULK_CROSSINGS, JAVA_CPU, JAVA_FULL_SPEED, LIFE, LIFE_WITH_STORE, SYNCHRONOUS_SIZES,
+    BULK_CROSSINGS, JAVA_CPU, JAVA_FULL_SPEED, LIFE, PLAIN_LIFE, SYNCHRONOUS_SIZES,
 };
 use crate::targets::{CATCH_UP_WARM, Measure};
 
@@ -53,7 +53,7 @@ enum SectionShape {
 }
 
 const SECTIONS: [Section; 9] = [
-    Section { region: "life", cases: &["life"], shape: SectionShape::Compared },
+    Section { region: "life", cases: &["life", "life-http"], shape: SectionShape::Compared },
     Section { region: "offered", cases: &["offered"], shape: SectionShape::Curves },
     Section { region: "single-records", cases: &["single-records"], shape: SectionShape::Compared },
     Section { region: "clients", cases: &["clients"], shape: SectionShape::Libraries },
@@ -69,9 +69,10 @@ const SECTIONS: [Section; 9] = [
 ];
 
 /// The rows of the README.
-const HEADLINE: [Measure; 8] = [
-    LIFE,
-    LIFE_WITH_STORE,
+const HEADLINE: [Measure; 9] = [
+    LIFE.whole,
+    PLAIN_LIFE.whole,
+    LIFE.with_store,
     BULK_CROSSINGS,
     JAVA_CPU,
     JAVA_FULL_SPEED,

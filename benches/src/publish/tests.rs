@@ -85,7 +85,7 @@ fn an_error_changes_no_file() -> Result<()> {
     fs::write(root.join(README), "no markers")?;
     assert!(error().contains("bench:headline"));
 
-    let mut elsewhere = result("life", &[LIFE], 3);
+    let mut elsewhere = result("life", &[LIFE.whole], 3);
     elsewhere.provenance.machine = "another".to_owned();
     elsewhere.save(root)?;
     assert!(error().contains("several machines"));

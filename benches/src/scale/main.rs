@@ -27,6 +27,7 @@
 //! | `instances` | whether a million waiting instances of a pipeline cost the controllers anything (`OTTLA_SCALE_INSTANCES`) |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
 //! | `steady` | what grows during an hour of many small batches (`OTTLA_SCALE_SECONDS`) |
+//! | `zone` | whether more brokers in a zone divide the traffic of its consumers |
 //! | `cluster` | what 10,000 and 100,000 partitions cost six brokers and three controllers |
 //! | `brokers` | what idle brokers cost the leader and the machine (`OTTLA_SCALE_BROKERS`) |
 //! | `scan` | whether a consumer that reads everything disturbs those at the tail of a cluster |
@@ -58,6 +59,7 @@ mod retention;
 mod scan;
 mod steady;
 mod table;
+mod zone;
 
 use std::env;
 
@@ -93,9 +95,10 @@ async fn main() -> Result<()> {
             "steady" => steady::run().await,
             "cluster" => cluster::run().await,
             "brokers" => brokers::run().await,
+            "zone" => zone::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, guarantees, retention, bucket, instances, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, guarantees, retention, bucket, instances, flat, steady, zone, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }

@@ -6,27 +6,66 @@ use super::{CPU, Measure, Target, WALL, measure};
 const STAGE: &str = "CPU seconds per GB";
 const CROSSINGS: &str = "bytes per byte";
 
-/// The processor time of all nodes.
-pub const LIFE: Measure = measure("Whole life of a byte", CPU, TimesKafka(3.0));
+const FLOORS: &str = "times the floor";
 
-/// The same with that of the S3 server.
-pub const LIFE_WITH_STORE: Measure =
-    measure("Whole life of a byte, with the S3 server", CPU, Target::None);
+/// The measures of a byte's life with one kind of store.
+pub struct LifeMeasures {
+    /// The processor time of all nodes.
+    pub whole: Measure,
+    /// The same with that of the S3 server.
+    pub with_store: Measure,
+    /// Six producers, 64 partitions.
+    pub produce: Measure,
+    pub merge: Measure,
+    /// Four consumers in one zone.
+    pub read: Measure,
+    pub deletion: Measure,
+}
 
-/// Six producers, 64 partitions.
-pub const LIFE_PRODUCE: Measure = measure("Produce", STAGE, Target::None);
+/// With an HTTPS store, and TLS between Kafka's nodes.
+pub const LIFE: LifeMeasures = LifeMeasures {
+    whole: measure("Whole life of a byte, with TLS", CPU, TimesKafka(3.0)),
+    with_store: measure("Whole life of a byte, with TLS and the S3 server", CPU, Target::None),
+    produce: measure("Produce, with TLS", STAGE, Target::None),
+    merge: measure("One merge, with TLS", STAGE, Target::None),
+    read: measure("One read, with TLS", STAGE, Target::None),
+    deletion: measure("Deletion, with TLS", STAGE, Target::None),
+};
 
-/// It should take half as long as the produce.
-pub const LIFE_MERGE: Measure = measure("One merge", STAGE, Target::None);
+/// Without any TLS.
+pub const PLAIN_LIFE: LifeMeasures = LifeMeasures {
+    whole: measure("Whole life of a byte, without TLS", CPU, TimesKafka(3.0)),
+    with_store: measure("Whole life of a byte, without TLS, with the S3 server", CPU, Target::None),
+    produce: measure("Produce, without TLS", STAGE, Target::None),
+    merge: measure("One merge, without TLS", STAGE, Target::None),
+    read: measure("One read, without TLS", STAGE, Target::None),
+    deletion: measure("Deletion, without TLS", STAGE, Target::None),
+};
 
-/// Four consumers in one zone.
-pub const LIFE_READ: Measure = measure("One read", STAGE, Target::None);
+/// The [floor](crate::floor) of a produce or a read, and that of a merge.
+pub const FLOOR_SECONDS: [Measure; 2] = [
+    measure("Floor with one pass of the cipher", STAGE, Target::None),
+    measure("Floor with two passes of the cipher", STAGE, Target::None),
+];
 
-/// Without the time of idle nodes during the wait for it.
-pub const LIFE_DELETION: Measure = measure("Deletion", STAGE, Target::None);
+/// The processor time of the brokers, with an HTTPS store.
+pub const PRODUCE_FLOORS: Measure = measure("Brokers: produce", FLOORS, AtMost(2.0));
 
-/// During all stages.
-pub const LIFE_STORE: Measure = measure("The S3 server, whole life", STAGE, Target::None);
+/// The same for a merge.
+pub const MERGE_FLOORS: Measure = measure("Brokers: merge", FLOORS, AtMost(2.0));
+
+/// The same for the broker of consumers that follow producers in another zone.
+pub const TAIL_FLOORS: Measure = measure("Broker: tail read in another zone", FLOORS, AtMost(2.0));
+
+/// The processor time of all nodes for merged records, by the number of partitions.
+pub const CATCH_UPS: [(i32, Measure); 2] = [
+    (16, measure("Catch-up on 16 partitions", STAGE, Target::None)),
+    (2_000, measure("Catch-up on 2,000 partitions", STAGE, Target::None)),
+];
+
+/// The second of these, divided by the first.
+pub const WIDE_CATCH_UP: Measure =
+    measure("Catch-up on 2,000 partitions ÷ on 16", "times", AtMost(2.0));
 
 /// On a standard topic.
 pub const BULK_INLINE: Measure = measure("Bulk producers: bytes that go inline", "%", AtMost(2.0));
