@@ -3,11 +3,19 @@
 //! A disk serves what it was given in turn. An acknowledgement waits for two syncs, each of which is
 //! short, and behind a large read takes as long as that read. Readers of what is old can wait; so
 //! they hold back while a sync is under way, and a sync finds at most one read before it.
+//! While nothing is synced, reads overlap, so that the disk never waits for the next one.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use tokio::time::Instant;
+
+/// For so long after a sync, further ones are expected.
+const SYNCS_EXPECTED_FOR: Duration = Duration::from_millis(250);
+
+/// The longest wait of a read for the one before it, which may hang.
+const READ_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What syncs and large reads of one disk agree by; cheap to clone. All of it blocks: it is for
 /// threads that may.
@@ -19,6 +27,14 @@ struct Turns {
     /// Syncs under way.
     syncs: Mutex<usize>,
     none: Condvar,
+    reads: Mutex<DiskReads>,
+    read_ended: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct DiskReads {
+    under_way: usize,
+    last_sync: Option<Instant>,
 }
 
 impl DiskTurns {
@@ -26,7 +42,24 @@ impl DiskTurns {
     #[must_use = "the sync's turn ends when this is dropped"]
     pub fn sync(&self) -> SyncTurn<'_> {
         *self.0.syncs.lock() += 1;
+        self.0.reads.lock().last_sync = Some(Instant::now());
         SyncTurn(&self.0)
+    }
+
+    /// The turn of a large read of old records. While syncs are expected, it waits for other such reads. Then it
+    /// [gives way](Self::give_way).
+    #[must_use = "the read's turn ends when this is dropped"]
+    pub fn read(&self, patience: Duration) -> ReadTurn<'_> {
+        let must_wait = |reads: &mut DiskReads| {
+            reads.under_way > 0
+                && reads.last_sync.is_some_and(|at| at.elapsed() < SYNCS_EXPECTED_FOR)
+        };
+        let mut reads = self.0.reads.lock();
+        self.0.read_ended.wait_while_for(&mut reads, must_wait, READ_WAIT_MAX);
+        reads.under_way += 1;
+        drop(reads);
+        self.give_way(patience);
+        ReadTurn(&self.0)
     }
 
     /// A large read lets syncs go before it: waits until none is under way, but no longer than
@@ -49,6 +82,17 @@ impl Drop for SyncTurn<'_> {
         if *syncs == 0 {
             self.0.none.notify_all();
         }
+    }
+}
+
+/// A read that is under way.
+#[derive(Debug)]
+pub struct ReadTurn<'a>(&'a Turns);
+
+impl Drop for ReadTurn<'_> {
+    fn drop(&mut self) {
+        self.0.reads.lock().under_way -= 1;
+        self.0.read_ended.notify_one();
     }
 }
 
@@ -77,6 +121,18 @@ mod tests {
             drop(second);
         });
         assert!(read.load(Ordering::SeqCst));
+    }
+
+    #[test]
+    fn reads_overlap_only_while_no_sync_is_expected() {
+        let turns = DiskTurns::default();
+        let overlapping = [turns.read(LONG), turns.read(LONG)];
+        assert_eq!(turns.0.reads.lock().under_way, 2);
+        let began = Instant::now();
+        drop(turns.sync());
+        drop(turns.read(LONG));
+        assert!(began.elapsed() >= SYNCS_EXPECTED_FOR);
+        drop(overlapping);
     }
 
     #[test]

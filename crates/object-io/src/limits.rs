@@ -268,10 +268,13 @@ pub const DIRECTORY_OPEN_FILES_MAX: u64 =
 /// Bytes of one direct write. A disk serves writes in order, so the sync of a commit waits for it.
 pub const FILE_DIRECT_BYTES: usize = 512 << 10;
 
-/// Concurrent reads of [`DIRECT_BYTES_MIN`] and more from a directory, near the end of partitions
-/// and elsewhere. Measured on a virtual disk with parts of 1 MiB: one reader gets 1.05 GB/s while a
+/// Concurrent reads of [`DIRECT_BYTES_MIN`] and more from a directory, near the end of partitions.
+/// Measured on a virtual disk with parts of 1 MiB: one reader gets 1.05 GB/s while a
 /// sync takes 3 ms. Four readers get 1.13 GB/s while it takes 33 ms.
 pub const FILE_LARGE_READS_MAX: usize = 1;
+
+/// The same elsewhere. These reach the disk one at a time while it has syncs to do.
+pub const FILE_LARGE_OTHER_READS_MAX: usize = 3;
 
 /// The longest time that such a read waits for syncs. It continues between syncs that follow each
 /// other without a gap.

@@ -42,9 +42,9 @@ use super::ClientStore;
 use super::classify::is_out_of_space;
 use super::client::checked_path;
 use crate::limits::{
-    DIRECT_BYTES_MIN, FILE_LARGE_READS_MAX, FILE_LARGE_WRITES_MAX, FILE_OTHER_CALLS_MAX,
-    FILE_OTHER_READS_MAX, FILE_READ_PATIENCE, FILE_TAIL_READS_MAX, FILE_WRITES_MAX,
-    WHOLE_OBJECT_BYTES_MAX,
+    DIRECT_BYTES_MIN, FILE_LARGE_OTHER_READS_MAX, FILE_LARGE_READS_MAX, FILE_LARGE_WRITES_MAX,
+    FILE_OTHER_CALLS_MAX, FILE_OTHER_READS_MAX, FILE_READ_PATIENCE, FILE_TAIL_READS_MAX,
+    FILE_WRITES_MAX, WHOLE_OBJECT_BYTES_MAX,
 };
 use crate::{ListedObject, OpenError, Payload, PutResult, ReadCause, Store, StoreError};
 
@@ -146,8 +146,11 @@ impl Store for DirectoryStore {
         };
         let turns = self.turns.clone();
         let read = gate.run(key, length, move || {
-            if length >= DIRECT_BYTES_MIN {
-                turns.give_way(FILE_READ_PATIENCE);
+            let mut _turn = None;
+            match cause {
+                _ if length < DIRECT_BYTES_MIN => {}
+                ReadCause::Tail => turns.give_way(FILE_READ_PATIENCE),
+                _ => _turn = Some(turns.read(FILE_READ_PATIENCE)),
             }
             read::read(&path, range)
         });
@@ -218,7 +221,7 @@ pub(super) fn open(
         turns,
         writes: Gate::new(FILE_WRITES_MAX, FILE_LARGE_WRITES_MAX),
         tail_reads: Gate::new(FILE_TAIL_READS_MAX, FILE_LARGE_READS_MAX),
-        other_reads: Gate::new(FILE_OTHER_READS_MAX, FILE_LARGE_READS_MAX),
+        other_reads: Gate::new(FILE_OTHER_READS_MAX, FILE_LARGE_OTHER_READS_MAX),
         other_calls: Gate::new(FILE_OTHER_CALLS_MAX, FILE_OTHER_CALLS_MAX),
     })
 }
