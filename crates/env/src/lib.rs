@@ -8,6 +8,7 @@
 //! and randomness are values that are handed in, so that a test can hold them still. Sockets and
 //! blocking work belong to the machine that the thread plays: see [`simulation`].
 
+mod background;
 mod blocking;
 mod clock;
 mod directories;
@@ -20,10 +21,11 @@ pub mod simulation;
 mod stoppable_task;
 mod vital;
 
+pub use background::{allow_background_threads, background_runtime, is_background_thread};
 pub use blocking::{BlockingWork, block_thread, spawn_blocking};
 pub use clock::Clock;
 pub use directories::{make_durable_below, make_durable_directory, sync_directory};
-pub use disk_turns::{DiskTurns, SyncTurn};
+pub use disk_turns::{DiskTurns, ReadTurn, SyncTurn};
 pub use files::{is_out_of_files, open_files_limit, open_patiently, raise_open_files_limit};
 pub use ottla_compiled_once::compiled_once;
 pub use random::Random;

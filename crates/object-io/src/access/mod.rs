@@ -15,6 +15,7 @@ mod direct_https;
 mod endpoint;
 #[cfg(feature = "cloud")]
 mod google;
+mod pools;
 mod renewed;
 #[cfg(feature = "cloud")]
 mod s3;

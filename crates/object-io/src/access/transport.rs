@@ -14,6 +14,7 @@ use ottla_tls::WebConnector;
 
 use super::direct_https::DirectHttps;
 use super::error_chain;
+use super::pools::PoolsByThread;
 use super::variables::{CloudVariables, NO_FILE_NAME, NamedValue, is_content, read_text};
 use crate::advice::NO_CERTIFICATES;
 use crate::limits::{
@@ -36,6 +37,7 @@ struct CaBundle {
 }
 
 /// The authorities that connections trust, and the schemes that they allow.
+#[derive(Clone)]
 pub(super) struct ConnectionPolicy {
     /// Authorities besides the machine's.
     bundle: Result<CaBundle, String>,
@@ -70,6 +72,14 @@ impl ConnectionPolicy {
     /// They have no read timeout: that of the HTTP client begins with the request, so it would end every
     /// upload that takes longer. The layers above have a timeout for each call.
     pub(super) fn store(&self, address: &str) -> Result<Transport, String> {
+        let serving = self.store_pool(address)?;
+        let policy = self.clone();
+        let address = address.to_owned();
+        let connect = move || policy.store_pool(&address).ok().map(|transport| transport.client);
+        Ok(serving.wrapped(|serving| PoolsByThread::new(serving, Box::new(connect))))
+    }
+
+    fn store_pool(&self, address: &str) -> Result<Transport, String> {
         let options = ClientOptions::new().with_allow_http(self.allow_http);
         let options = options.with_connect_timeout(CONNECT_TIMEOUT).with_timeout(WRITE_TIME_MAX);
         let transport = self.connect(options)?;

@@ -61,6 +61,7 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
              the hard limit (LimitNOFILE, ulimit -n) to {OPEN_FILES_MIN} or more"
         );
     }
+    ottla_env::allow_background_threads();
     let mut turn = BucketTurn::default();
     loop {
         let runtime = tokio::runtime::Builder::new_multi_thread()
