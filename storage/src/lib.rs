@@ -8,6 +8,7 @@
 //! * [`witness`]: whether this broker can write to the store, and whether others share its fault.
 //! * [`read`]: from a fetch to byte ranges of objects, and back to record batches.
 //! * [`merge`]: moves the records of many small objects into few large ones.
+//! * [`index_object`]: reads the lists of extents that the control plane has moved into the bucket.
 //! * [`sweep`]: deletes objects that no extent refers to any more.
 //! * [`budget`]: bounds on the memory that clients may hold, here and in the broker.
 //! * [`fair_semaphore`]: permits for work that takes a core, fair between client addresses.
@@ -21,6 +22,7 @@ pub mod budget;
 pub mod cache;
 pub mod client_work;
 pub mod fair_semaphore;
+pub mod index_object;
 pub mod limits;
 pub mod merge;
 pub mod read;

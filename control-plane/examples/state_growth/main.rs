@@ -22,7 +22,9 @@ const FAST: GrowthLoad = GrowthLoad {
     batch_bytes: 100_000,
     objects_per_second: 125,
     retention_ms: 7 * 86_400_000,
-    age_seconds: 70,
+    age_seconds: 60,
+    // With 4 GiB.
+    compactor_inputs: 288,
 };
 const WIDE: GrowthLoad =
     GrowthLoad { partitions: 100_000, batch_bytes: 1_000, objects_per_second: 12, ..FAST };
@@ -30,14 +32,16 @@ const DEEP: GrowthLoad =
     GrowthLoad { partitions: 1_000, batch_bytes: 1_000_000, retention_ms: -1, ..FAST };
 const NARROW: GrowthLoad = GrowthLoad { partitions: 100, batch_bytes: 1_000_000, ..WIDE };
 const MEDIUM: GrowthLoad = GrowthLoad { partitions: 10_000, batch_bytes: 10_000, ..WIDE };
+const LARGE_COMPACTOR: GrowthLoad = GrowthLoad { compactor_inputs: 2_560, ..MEDIUM };
 
-/// Name, load, scale and days.
-const LOADS: [(&str, GrowthLoad, u64, u64); 5] = [
-    ("100 MB/s, 100 partitions, 7 days", NARROW, 4, 9),
+/// Name, load, scale and days. At each scale, a pass still fills large objects.
+const LOADS: [(&str, GrowthLoad, u64, u64); 6] = [
+    ("100 MB/s, 100 partitions, 7 days", NARROW, 2, 9),
     ("100 MB/s, 10,000 partitions, 7 days", MEDIUM, 250, 9),
+    ("The same with a compactor of 32 GiB", LARGE_COMPACTOR, 32, 9),
     ("1 GB/s, 10,000 partitions, 7 days", FAST, 250, 9),
-    ("100 MB/s, 100,000 partitions, 7 days", WIDE, 4_000, 9),
-    ("1 GB/s, 1,000 partitions, kept for ever", DEEP, 25, 2),
+    ("100 MB/s, 100,000 partitions, 7 days", WIDE, 1_000, 9),
+    ("1 GB/s, 1,000 partitions, kept for ever", DEEP, 4, 2),
 ];
 
 /// The bounds of a run at the full scale.

@@ -1,11 +1,11 @@
 //! A cluster without bytes: the real state machine and scheduler, with synthetic brokers and compactors.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use ottla_control_api::{
     AssignMerge, LARGE_OBJECT_BYTES, MERGED_OBJECT_BYTES, MergeAssignment, MergeConfigs, MergeMode,
-    OutputLimit, PlanMerge,
+    MergePlan, OutputLimit, PlanMerge, PlannedWork,
 };
 use ottla_control_plane::state::State;
 use ottla_control_plane::state::merge_plan::{EXTENTS_MAX, INPUTS_MIN, MergeScheduler};
@@ -13,9 +13,10 @@ use ottla_control_plane::state::tables::object_index::LEVEL_MAX;
 use ottla_format::command::{
     AcquireLease, ChangeEntityConfigs, Command, CommandBody, CommandReply, CommitBatch,
     CommitMerge, CommitObject, CommitObjects, CommitOutput, CreateTopic, EntityKind, ForgetObjects,
-    MergeOutcome, MergedExtent, RegisterBroker,
+    MergeOutcome, MergedExtent, OpenIndex, OpenedList, RegisterBroker,
 };
-use ottla_format::feature_level::REWRITES_FROM;
+use ottla_format::feature_level::INDEX_OBJECTS_FROM;
+use ottla_format::object::ListedExtent;
 use ottla_format::state::ObjectEntry;
 use ottla_model::{
     AppliedIndex, Attempt, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
@@ -27,9 +28,11 @@ use tokio::time::Instant;
 pub const CLUSTER: ClusterId = ClusterId(1);
 const AUTHOR: BrokerAuthor = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(1) };
 const TOPIC_PARTITIONS: u64 = 1_000;
-/// The inputs that a compactor with 4 GiB asks for.
-const COMPACTOR_INPUTS: u64 = 288;
+/// The default of `merge.interval`.
+const INTERVAL_SECONDS: u64 = 10;
 const FIRST_POSITION: u64 = 64;
+/// The usual bytes of an extent in an index object.
+const LISTED_EXTENT_BYTES: u64 = 15;
 /// The default of `sweep.condemned_delay`.
 const CONDEMNED_MS: i64 = 600_000;
 
@@ -40,8 +43,10 @@ pub struct GrowthLoad {
     pub batch_bytes: u32,
     pub objects_per_second: u64,
     pub retention_ms: i64,
-    /// `merge.age` and `merge.interval` together.
+    /// `merge.age`. With 0, the compactor asks in every second.
     pub age_seconds: usize,
+    /// The inputs that the compactor asks for.
+    pub compactor_inputs: u64,
 }
 
 /// The size of a state, at the full scale.
@@ -69,6 +74,8 @@ pub struct VirtualCluster {
     outputs: u32,
     produced_bytes: u64,
     merged_bytes: u64,
+    /// The content of the index objects.
+    lists: BTreeMap<ObjectId, Vec<Vec<ListedExtent>>>,
 }
 
 impl VirtualCluster {
@@ -97,14 +104,16 @@ impl VirtualCluster {
             outputs,
             produced_bytes,
             merged_bytes,
+            lists: BTreeMap::new(),
         };
-        let profile = BrokerProfile { feature_level: REWRITES_FROM, ..Default::default() }.into();
+        let profile =
+            BrokerProfile { feature_level: INDEX_OBJECTS_FROM, ..Default::default() }.into();
         cluster.apply(CommandBody::RegisterBroker(RegisterBroker {
             broker: AUTHOR.broker,
             nonce: ProcessNonce(1),
             profile,
         }));
-        cluster.apply(CommandBody::RaiseFeatureLevel { to: REWRITES_FROM });
+        cluster.apply(CommandBody::RaiseFeatureLevel { to: INDEX_OBJECTS_FROM });
         cluster.apply(CommandBody::AcquireLease(AcquireLease {
             author: AUTHOR,
             job: JobId::MERGE,
@@ -134,7 +143,7 @@ impl VirtualCluster {
             self.now.0 += 1_000;
             self.produce();
             peak = peak.max(self.sample());
-            self.merge_what_is_due();
+            self.merge_what_is_due(self.load.age_seconds == 0 || second % INTERVAL_SECONDS == 0);
             if second % 60 == 0 {
                 self.sweep();
             }
@@ -180,9 +189,10 @@ impl VirtualCluster {
         self.load.objects_per_second.min(if self.scale == 1 { u64::MAX } else { INPUTS_MIN as u64 })
     }
 
-    /// The inputs of a compactor with 4 GiB, as the same seconds of the load at any scale.
+    /// The inputs of the compactor, as the same seconds of the load at any scale.
     fn inputs_max(&self) -> usize {
-        (COMPACTOR_INPUTS * self.objects_per_second() / self.load.objects_per_second) as usize
+        (self.load.compactor_inputs * self.objects_per_second() / self.load.objects_per_second)
+            as usize
     }
 
     fn next_object(&self) -> ObjectId {
@@ -232,15 +242,19 @@ impl VirtualCluster {
         self.produced_bytes += self.partitions() * u64::from(length);
     }
 
-    fn merge_what_is_due(&mut self) {
+    fn merge_what_is_due(&mut self, asks: bool) {
         self.young.push_back(self.next_object());
         if self.young.len() <= self.load.age_seconds {
+            return;
+        }
+        let before = self.young.pop_front().unwrap();
+        if !asks {
             return;
         }
         let request = AssignMerge {
             job: JobId::MERGE,
             lease: self.state.lease(JobId::MERGE).unwrap().epoch,
-            objects: PlanMerge { before: self.young.pop_front().unwrap(), except: Vec::new() },
+            objects: PlanMerge { before, except: Vec::new() },
             unfinished: 0,
             extents_max: EXTENTS_MAX,
             mode: MergeMode::Background,
@@ -253,7 +267,11 @@ impl VirtualCluster {
                 .assign(&self.state, &request, (&Default::default(), self.now))
                 .unwrap();
             self.longest_plan = self.longest_plan.max(began.elapsed());
-            self.merge(&assigned);
+            match assigned.plan.work() {
+                PlannedWork::Merge => self.merge(&assigned),
+                PlannedWork::WriteIndex => self.write_index(&assigned),
+                PlannedWork::OpenIndex => self.open_index(&assigned.plan),
+            }
             if !assigned.has_more {
                 return;
             }
@@ -305,6 +323,43 @@ impl VirtualCluster {
         }
     }
 
+    fn write_index(&mut self, assigned: &MergeAssignment) {
+        let index = self.next_object();
+        let mut extents = Vec::new();
+        let mut lists = Vec::new();
+        for (indexed, planned) in assigned.indexed_extents() {
+            extents.push(MergedExtent { position: BytePosition(lists.len() as u64), ..indexed });
+            lists.push(planned.iter().map(|extent| assigned.plan.listed(extent)).collect());
+        }
+        self.lists.insert(index, lists);
+        let expected = MergeOutcome::Committed { extents: extents.len() as u32 };
+        let output = CommitMerge {
+            lease: self.state.lease(JobId::MERGE).unwrap().epoch,
+            output: JobOutput(self.outputs),
+            attempt: Attempt(0),
+            size: assigned.plan.extents.len() as u64 * LISTED_EXTENT_BYTES,
+            level: assigned.plan.level,
+            inputs: assigned.plan.inputs.iter().map(|input| input.id).collect(),
+            extents,
+        };
+        self.merged_bytes += output.size;
+        self.outputs += 1;
+        let reply =
+            self.apply(CommandBody::CommitIndex(CommitOutput { job: JobId::MERGE, output }));
+        assert_eq!(reply, CommandReply::MergeCommitted(Ok(expected)));
+    }
+
+    fn open_index(&mut self, plan: &MergePlan) {
+        let index = plan.inputs[0].id;
+        let lists = plan.extents.iter().map(|indexed| OpenedList {
+            partition: indexed.partition,
+            extents: self.lists[&index][indexed.position.0 as usize].clone(),
+        });
+        let lease = self.state.lease(JobId::MERGE).unwrap().epoch;
+        let open = OpenIndex { job: JobId::MERGE, lease, index, lists: lists.collect() };
+        self.apply(CommandBody::OpenIndex(open));
+    }
+
     /// Applies retention, and forgets the objects whose delay is over.
     fn sweep(&mut self) {
         let trims = self.state.expired_records(None, usize::MAX).trims;
@@ -314,7 +369,8 @@ impl VirtualCluster {
             .iter()
             .filter(|object| !matches!(object.name.origin, ObjectOrigin::Merged { .. }))
             .count() as u64;
-        let objects = due.iter().map(|object| object.id).collect();
+        let objects: Vec<ObjectId> = due.iter().map(|object| object.id).collect();
+        self.lists.retain(|index, _| !objects.contains(index));
         self.apply(CommandBody::ForgetObjects(ForgetObjects { objects, lease: None }));
         self.state.cut_checkpoint();
     }

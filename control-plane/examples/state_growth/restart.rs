@@ -20,6 +20,7 @@ pub fn measure(partitions: u64, extents: u64, objects: u64) {
         objects_per_second: 1,
         retention_ms: -1,
         age_seconds: 0,
+        compactor_inputs: 0,
     };
     let mut cluster = VirtualCluster::new(load, scale);
     while let built = cluster.sample()

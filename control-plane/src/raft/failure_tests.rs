@@ -66,7 +66,7 @@ async fn a_failing_or_full_disk_stops_the_node_with_the_reason() {
         for (kind, word) in
             [(io::ErrorKind::StorageFull, "is full"), (io::ErrorKind::Other, "unknown")]
         {
-            if let Some(error) = run_node(kind, at).await {
+            if let Some(error) = Box::pin(run_node(kind, at)).await {
                 assert!(error.contains(word), "operation {at}: {error}");
                 stopped += 1;
             }

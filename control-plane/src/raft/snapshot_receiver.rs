@@ -259,7 +259,7 @@ mod tests {
             .build()
             .unwrap();
         runtime.block_on(async {
-            let (raft, machine) = lonely_controller().await;
+            let (raft, machine) = Box::pin(lonely_controller()).await;
             let directory = MemoryDisk::default().directory("incoming");
             let vital = VitalTasks::default();
             let receiver = SnapshotReceiver::new(directory, CLUSTER, vital).unwrap();

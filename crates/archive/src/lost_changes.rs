@@ -77,6 +77,8 @@ impl LostChange {
             Kind::CommitMerge
             | Kind::CommitOutput
             | Kind::FinishMerge
+            | Kind::CommitIndex
+            | Kind::OpenIndex
             | Kind::Tick
             | Kind::ExpireGroups
             | Kind::ExpireProducers

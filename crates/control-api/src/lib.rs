@@ -89,13 +89,14 @@ pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
 pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl, fair_share};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};
 pub use jobs::{HeldLease, JobLeases, JobStatus, JobSummary, pause_config};
-pub use lost_records::{retain_unmoved, trims_behind};
+pub use lost_records::trims_behind;
 pub use merge::{
-    AssignMerge, LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES,
-    MERGED_OBJECT_EXTENTS, MergeAssignment, MergeConfigs, MergeControl, MergeCursor, MergeCursors,
-    MergeMode, MergeOverview, MergePlan, MergeStep, OUTPUT_EXCESS_BYTES, OutputLimit,
-    PartitionCleanup, PlanMerge, PlannedCompaction, PlannedExtent, PlannedTransactions,
-    PurgeBacklog, PurgeProgress, TopicLayout,
+    AssignMerge, INDEX_EXTENTS_MAX, INDEXED_EXTENT_BYTES, IndexedRun, LARGE_OBJECT_BYTES,
+    LISTED_EXTENTS_MAX, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS,
+    MergeAssignment, MergeConfigs, MergeControl, MergeCursor, MergeCursors, MergeMode,
+    MergeOverview, MergePlan, MergeStep, OUTPUT_EXCESS_BYTES, OutputLimit, PartitionCleanup,
+    PlanMerge, PlannedCompaction, PlannedExtent, PlannedTransactions, PlannedWork, PurgeBacklog,
+    PurgeProgress, TopicLayout,
 };
 pub use mirrors::{COPIED_OFFSET_EPOCH, LINK_JOB_KIND, LinkHealth, MirrorConfigs, MirrorPosition};
 pub use objects::ObjectCommits;

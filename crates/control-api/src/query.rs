@@ -358,6 +358,12 @@ queries! {
 
     /// [`ExtentQueries::locate_extents`](crate::ExtentQueries::locate_extents).
     69 LocateExtents(locate: LocateExtents) as locate_extents -> ExtentPages;
+
+    /// [`Query::ExtentsIn`], with the indexed extents of the index objects that pin these objects.
+    70 ExtentsAndIndexesIn(objects: Vec<ObjectId>) as extents_and_indexes_in -> MergePlan;
+
+    /// The objects that an index object pins. Their live bytes are those of its lists.
+    71 PinnedObjects(index: ObjectId) as pinned_objects -> Objects;
 }
 
 wire_replies! {

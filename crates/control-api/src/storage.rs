@@ -14,12 +14,19 @@ pub struct KnownObject {
     pub size: u64,
     /// Bytes of its live extents.
     pub live_bytes: u64,
-    /// The number of its live extents.
+    /// The number of its live extents. Those that one index object lists count as one.
     pub extents: u32,
     /// How many merges its records have been through.
     pub level: u8,
     /// When it lost its last extent, in replicated time; `None`: it has some.
     pub condemned_at: Option<TimestampMs>,
+}
+
+impl KnownObject {
+    /// Whether it is an index object.
+    pub fn is_index(&self) -> bool {
+        ottla_format::state::is_index_level(self.level)
+    }
 }
 
 wire_struct!(KnownObject { id, name, size, live_bytes, extents, level, condemned_at });

@@ -40,7 +40,7 @@
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
 //! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, mirror topics, spread leaders evenly, have namespaces, aliases and Streams groups, and let transactional ids own documents |
-//! | 16 | clusters in which every stored name with the prefix of a namespace belongs to that namespace |
+//! | 16 | clusters in which every stored name with the prefix of a namespace belongs to that namespace, and that write index objects |
 //!
 //! # Additions
 //!
@@ -149,6 +149,9 @@ pub const LENT_PIECE_FROM: FeatureLevel = FeatureLevel(16);
 
 /// A broker that knows this level serves parts of blocks to the others of its zone.
 pub const BLOCK_PARTS_FROM: FeatureLevel = FeatureLevel(16);
+
+/// From this level on, index objects take the place of merges that would only save memory.
+pub const INDEX_OBJECTS_FROM: FeatureLevel = FeatureLevel(16);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

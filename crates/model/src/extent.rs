@@ -28,7 +28,11 @@ impl ExtentFlags {
     /// The extent is too long to be read whole. The index of its object divides it by offset.
     pub const LONG: Self = Self(1 << 4);
 
-    const KNOWN: u8 = 0b1_1111;
+    /// The extent stands for several others, which an index object lists at the extent's position. Its length is the sum of
+    /// theirs.
+    pub const INDEXED: Self = Self(1 << 5);
+
+    const KNOWN: u8 = 0b11_1111;
 
     /// The set with these bits; `None` when one of them is unknown.
     pub const fn from_bits(bits: u8) -> Option<Self> {
@@ -70,6 +74,7 @@ mod tests {
             ExtentFlags::TRANSACTIONAL,
             ExtentFlags::CONTROL,
             ExtentFlags::LONG,
+            ExtentFlags::INDEXED,
         ];
         let all = named.iter().fold(ExtentFlags::NONE, |set, flag| set.with(*flag));
         assert_eq!(all.bits(), (1 << named.len()) - 1);

@@ -40,6 +40,7 @@ mod limits;
 pub mod links;
 mod lost_extents;
 mod object_copies;
+mod object_extents;
 pub mod objects;
 mod offset_gaps;
 

@@ -4,13 +4,16 @@
 //! objects, and the sweep deletes what nothing refers to any more. So a failed read alone says nothing. It counts when the
 //! leader, asked after the read, still has the extent in the same object.
 
-use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved};
-use ottla_model::ObjectName;
+use std::collections::BTreeMap;
+
+use ottla_control_api::{KnownObject, MergePlan, PlannedExtent};
+use ottla_model::{ObjectId, ObjectName};
 use ottla_object_io::bucket_cluster;
 use ottla_storage::merge::DamagedExtent;
 
 use crate::access::{ClusterAccess, bytes_of_plan, pages};
 use crate::error::OperationError;
+use crate::object_extents::{BrokenIndex, ObjectExtents, find_object_extents, retain_unmoved};
 use crate::offset_gaps::SeenOffsets;
 use crate::progress::{self, StepUnit};
 
@@ -24,6 +27,8 @@ pub struct LostExtents {
     pub plans: Vec<MergePlan>,
     /// Each extent with its object and the reason.
     pub damage: Vec<(ObjectName, DamagedExtent)>,
+    /// The index objects whose lists could not be read, so that their records are not checked.
+    pub broken: BTreeMap<ObjectId, BrokenIndex>,
 }
 
 /// Reads all extents in these objects, and notes their offsets.
@@ -38,7 +43,9 @@ pub async fn find_lost_extents(
     let mut found = LostExtents::default();
     begin_verifying(objects);
     for objects in pages(objects) {
-        let mut plan = access.extents_in(objects).await?;
+        let objects = objects.iter().map(|object| object.id).collect();
+        let ObjectExtents { mut plan, broken } = find_object_extents(access, &objects).await?;
+        found.broken.extend(broken.into_iter().map(|index| (index.object.id, index)));
         plan.extents.iter().for_each(|extent| seen.add(extent));
         let bytes = bytes_of_plan(&plan);
         let lost =
@@ -74,7 +81,7 @@ pub async fn retain_lost(
     for _ in 0..READS_MAX {
         lost = merger.verify(plan).await?;
         plan.extents = lost.iter().map(|damaged| damaged.extent).collect();
-        retain_unmoved(&*access.control, plan).await?;
+        retain_unmoved(access, plan).await?;
         if plan.extents.is_empty() {
             return Ok(Vec::new());
         }

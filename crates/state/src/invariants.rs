@@ -150,8 +150,8 @@ pub fn outcomes(state: &State) -> Result<(), Violation> {
 }
 
 /// I-LIVE: every object that an extent refers to exists. Its references and live bytes are the sums
-/// over its extents. It is live exactly while it has a reference, and in the index of condemned
-/// objects afterwards.
+/// over its extents and pins. It is live exactly while it has a reference, and in the index of condemned
+/// objects afterwards. An index object pins at least the bytes of its extents.
 pub fn live(state: &State) -> Result<(), Violation> {
     let mut used: BTreeMap<ObjectId, (u32, u64)> = BTreeMap::new();
     for (_, partition) in state.topics.partitions() {
@@ -160,11 +160,23 @@ pub fn live(state: &State) -> Result<(), Violation> {
             let (references, bytes) = used.entry(object).or_default();
             *references += 1;
             *bytes += extent.length();
+            if extent.is_indexed() != state.objects.index_objects().get(object).is_some() {
+                return violated("I-LIVE", format!("{extent:?} is in another kind of object"));
+            }
         }
+    }
+    for pinned in state.objects.index_objects().iter().flat_map(|(_, entry)| &entry.pinned) {
+        let (references, bytes) = used.entry(pinned.object).or_default();
+        *references += 1;
+        *bytes += u64::from(pinned.bytes);
     }
     for (id, object) in state.objects.iter() {
         let (references, bytes) = used.remove(&id).unwrap_or_default();
-        let is_right = (references, bytes) == (object.references, object.live_bytes)
+        let pins = state.objects.index_objects().get(id);
+        let live_bytes = pins.map_or(object.live_bytes, |pins| pins.indexed_bytes);
+        let is_right = (references, bytes) == (object.references, live_bytes)
+            && pins.is_some() == (object.is_index() && references > 0)
+            && pins.is_none_or(|pins| pins.pinned_bytes() >= bytes)
             && (references > 0) == (object.status == ObjectStatus::Live)
             && id < state.tracker.counters.next_object;
         if !is_right {

@@ -31,6 +31,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::PlanMerge(_)
             | Query::NextMerge { .. }
             | Query::ExtentsIn(_)
+            | Query::ExtentsAndIndexesIn(_)
             | Query::TrimsBehindLost(_)
             | Query::TopicStorage { .. }
             | Query::TopicCleanup(_)
@@ -109,6 +110,10 @@ impl State {
                 QueryResult::MergeStep(self.next_merge(request, cursors.clone(), *extents_max))
             }
             Query::ExtentsIn(objects) => QueryResult::MergePlan(self.extents_in(objects)),
+            Query::ExtentsAndIndexesIn(objects) => {
+                QueryResult::MergePlan(self.extents_and_indexes_in(objects))
+            }
+            Query::PinnedObjects(index) => QueryResult::Objects(self.pinned_objects(*index)),
             Query::TrimsBehindLost(objects) => QueryResult::Trims(self.trims_behind_lost(objects)),
             Query::Objects { after, max } => QueryResult::Objects(self.known_objects(*after, *max)),
             Query::TopicStorage { after, extents_max } => {

@@ -150,7 +150,10 @@ impl State {
     /// others are found when these are applied.
     pub fn trims_behind_lost(&self, objects: &[ObjectId]) -> Vec<PartitionTrim> {
         let lost: BTreeSet<ObjectId> = objects.iter().copied().collect();
-        let is_lost = |extent: &&ExtentEntry| extent.object().is_some_and(|id| lost.contains(&id));
+        // The records outlive their index object, and a repair finds them again.
+        let is_lost = |extent: &&ExtentEntry| {
+            !extent.is_indexed() && extent.object().is_some_and(|id| lost.contains(&id))
+        };
         let mut trims = Vec::new();
         let mut extents_left = EXTENTS_TRIMMED_MAX;
         for (partition, state) in self.topics.partitions() {

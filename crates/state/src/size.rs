@@ -3,7 +3,7 @@
 use std::mem::size_of;
 
 use ottla_format::command::SecurityTable;
-use ottla_format::state::{ExtentEntry, ObjectEntry, ProducerEntry};
+use ottla_format::state::{ExtentEntry, ObjectEntry, PinnedObject, ProducerEntry};
 
 use super::State;
 use super::change_tracker::EntryCounts;
@@ -51,6 +51,15 @@ pub struct TransactionsSize {
     pub bytes: u64,
 }
 
+/// The items in the lists of a state's entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ListSizes {
+    /// Replicas in the assignments of stored topics.
+    pub assigned_replicas: u64,
+    /// Pins of index objects.
+    pub pins: u64,
+}
+
 /// The number of entries of each kind in a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateSize {
@@ -70,8 +79,8 @@ pub struct StateSize {
     pub group_offsets: u64,
     /// Tombstones of the offsets topic.
     pub tombstones: u64,
-    /// Replicas in the assignments of stored topics.
-    pub assigned_replicas: u64,
+    /// The items in the lists of entries.
+    pub lists: ListSizes,
     /// The entries of each security table, in the order of [`SecurityTable::ALL`].
     pub security: [u64; SecurityTable::ALL.len()],
     /// Extents that hold their bytes by value.
@@ -99,7 +108,8 @@ impl StateSize {
             + self.producers * producer
             + self.group_offsets * GROUP_OFFSET_BYTES
             + self.tombstones * TOMBSTONE_BYTES
-            + self.assigned_replicas * ASSIGNED_REPLICA_BYTES
+            + self.lists.assigned_replicas * ASSIGNED_REPLICA_BYTES
+            + self.lists.pins * size_of::<PinnedObject>() as u64
             + self.security.iter().sum::<u64>() * SECURITY_ENTRY_BYTES
             + self.inline_bytes
             + self.text_bytes
@@ -131,7 +141,10 @@ impl State {
             groups: self.groups.by_number.len() as u64,
             group_offsets,
             tombstones: self.tombstones.count() as u64,
-            assigned_replicas: self.topics.assigned_replicas() as u64,
+            lists: ListSizes {
+                assigned_replicas: self.topics.assigned_replicas() as u64,
+                pins: self.objects.index_objects().pins(),
+            },
             security: self.security.counts(),
             inline_extents: self.tracker.inline.count(),
             inline_bytes,
@@ -152,6 +165,7 @@ impl State {
     pub(super) fn recount(&self) -> StateSize {
         let partitions = || self.topics.partitions().map(|(_, partition)| partition);
         let groups = || self.groups.by_number.values();
+        let indexes = self.objects.index_objects().iter();
         StateSize {
             topics: self.topics.iter().count() as u64,
             partitions: partitions().count() as u64,
@@ -161,11 +175,14 @@ impl State {
             groups: self.groups.numbers.len() as u64,
             group_offsets: groups().map(|group| group.offsets.len() as u64).sum(),
             tombstones: self.tombstones.count() as u64,
-            assigned_replicas: self
-                .topics
-                .iter()
-                .map(|t| t.info().assigned_replicas() as u64)
-                .sum(),
+            lists: ListSizes {
+                assigned_replicas: self
+                    .topics
+                    .iter()
+                    .map(|t| t.info().assigned_replicas() as u64)
+                    .sum(),
+                pins: indexes.map(|(_, entry)| entry.pinned.len() as u64).sum(),
+            },
             // The invariant `security_index` recounts these.
             security: self.security.counts(),
             // The invariant `inline_index` recounts these.

@@ -28,6 +28,16 @@ impl State {
         self.objects.get(id).map(|object| known_object(id, object))
     }
 
+    /// The objects that an index object pins, each with the bytes of its pin.
+    pub fn pinned_objects(&self, index: ObjectId) -> Vec<KnownObject> {
+        let pins = self.objects.index_objects().get(index).into_iter();
+        let known = pins.flat_map(|entry| &entry.pinned).filter_map(|pinned| {
+            let object = self.known_object(pinned.object)?;
+            Some(KnownObject { live_bytes: pinned.bytes.into(), ..object })
+        });
+        known.collect()
+    }
+
     /// Where the records of topics are: of those after the id `after`, up to the one that reaches
     /// `extents_max` extents, at most [`TOPIC_STORAGE_MAX`]. Visits each of their extents.
     pub fn topic_storage(&self, after: Option<TopicId>, extents_max: u64) -> Vec<TopicStorage> {

@@ -22,6 +22,7 @@ use tokio::sync::Semaphore;
 use super::growing_reads::{GrowingReads, RequestedBlocks};
 use super::part_reader::PartRequests;
 use super::{Block, BlockKey, BlockSource, Cache, PartKey, ReadClass, block_ranges};
+use crate::index_object::IndexObject;
 use crate::limits::{
     BLOCK_BYTES, BLOCKS_PER_READ_MAX, CATCH_UP_READS_MAX, FREE_BLOCKS_PER_READ_MAX,
     MERGED_BLOCKS_PER_READ_MAX, OWNED_BLOCKS, TAIL_READS_MAX,
@@ -159,6 +160,18 @@ impl BlockReader {
         let _permit = catch_up_reads.acquire().await.ok();
         let key = keys::object(*cluster, &object.name);
         read_time_index(&**store, &key, object.size, cause).await
+    }
+
+    /// Reads an index object from the store.
+    #[compiled_once]
+    pub async fn read_index_object(
+        &self,
+        object: &ObjectRef,
+        cause: ReadCause,
+    ) -> Result<IndexObject, StoreError> {
+        let BlockReaderInner { store, cluster, catch_up_reads, .. } = &*self.0;
+        let _permit = catch_up_reads.acquire().await.ok();
+        IndexObject::read(&**store, *cluster, object, cause).await
     }
 
     /// Removes a damaged block from the cache. Its object is read from the store from now on.

@@ -38,13 +38,17 @@ pub const TIMESTAMP_BLOCKS: ScaledBound = ScaledBound::new(16, TIMESTAMP_BLOCKS_
 pub const PEERS_BLOCKS: ScaledBound =
     ScaledBound::new(PEER_BLOCKS_MAX, PEERS_BLOCKS_MAX).growing_to(4 * PEERS_BLOCKS_MAX);
 
+/// The index objects that a broker remembers. A reader of 10,000 partitions needs about 15 of them, of 2 MB each.
+pub const REMEMBERED_INDEX_BYTES: ScaledBound =
+    ScaledBound::new(4 << 20, 32 << 20).growing_to(128 << 20);
+
 /// The multiple of its size that a response may keep in memory. More responses are copied at the small end.
 pub const PINNED_SHARE: ScaledBound = ScaledBound::new(2, PINNED_SHARE_MIN as usize);
 
 /// The windows of a merge. At the small end, an object of the default size takes 12 requests instead of 3. At
-/// the large end, the most inputs of a merge have a MiB each.
+/// the large end, one merge gives 10,000 partitions a full extent each.
 pub const MERGE_WINDOWS_BYTES: ScaledBound =
-    ScaledBound::new(33 << 20, MERGE_READ_BYTES as usize).growing_to(1 << 30);
+    ScaledBound::new(33 << 20, MERGE_READ_BYTES as usize).growing_to(1_280 << 20);
 
 /// The smallest window. A merge with the most inputs stays within [`MERGE_WINDOWS_BYTES`].
 pub const MERGE_WINDOW_FLOOR: ScaledBound = ScaledBound::new(32 << 10, MERGE_WINDOW_MIN as usize);

@@ -166,3 +166,6 @@ pub const MOVE_READ_BYTES: u64 = 64 << 20;
 /// A process whose moves fail keeps the lease for this time. Another one may reach the store, but the control plane
 /// remembers only the last leases.
 pub const MOVE_LEASE_MIN: Duration = Duration::from_secs(20);
+
+/// One command opens lists with about this many extents.
+pub const OPENED_EXTENTS_MAX: usize = 8_192;

@@ -7,15 +7,18 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
 use ottla_control_api::{MERGED_EXTENT_BYTES, MergePlan, PlannedExtent};
-use ottla_format::object::{OBJECT_HEADER_BYTES, ObjectHeader, TimeIndex};
-use ottla_model::{ExtentFlags, ObjectId, ObjectName, ObjectOrigin};
+use ottla_env::background_runtime;
+use ottla_format::object::TimeIndex;
+use ottla_model::{ExtentFlags, ObjectId, ObjectOrigin};
 use ottla_object_io::{ReadCause, Store, StoreError, StoreErrorKind, keys};
 use ottla_wire::batch::{self, BATCH_HEADER_BYTES};
 use tokio::task::{JoinSet, yield_now};
 
 use super::batches::{FinalBatch, final_batches};
+use super::headers::VerifiedHeaders;
 use super::held::HeldInputs;
 use super::outcomes::Outcomes;
+use super::uploads::OutputUploads;
 use super::windows::{ReadWindow, range_of, windows_of};
 use super::{MergeError, MergeParts, input_of, is_damage};
 use crate::limits::{
@@ -42,6 +45,7 @@ pub(super) struct Inputs<'a> {
     /// Bytes of extents since the thread was last yielded to other tasks.
     bytes_since_yield: u64,
     held: HeldInputs,
+    headers: VerifiedHeaders,
 }
 
 impl<'a> Inputs<'a> {
@@ -59,12 +63,14 @@ impl<'a> Inputs<'a> {
             time_indexes,
             bytes_since_yield: 0,
             held: HeldInputs::default(),
+            headers: VerifiedHeaders::default(),
         }
     }
 
-    /// The same, whose memory counts with that of earlier merges.
-    pub fn counted_in(self, held: HeldInputs) -> Self {
-        Self { held, ..self }
+    /// The same after earlier merges: its memory counts with theirs, and their checks of headers hold.
+    pub fn after(self, earlier: &OutputUploads) -> Self {
+        earlier.headers.keep_inputs_of(self.plan);
+        Self { held: earlier.held.clone(), headers: earlier.headers.clone(), ..self }
     }
 
     /// Whether outputs may refer to the windows of these extents. They would also keep the bytes between the extents, and a
@@ -228,16 +234,19 @@ impl<'a> Inputs<'a> {
                 (Arc::clone(&self.parts.store), keys::object(self.parts.cluster, &name));
             let (mut task, ReadWindow { range, is_first, .. }) = (JoinSet::new(), window.clone());
             let buffer = self.held.reserve(range.end - range.start);
-            task.spawn(async move {
+            let headers = self.headers.clone();
+            let read = async move {
                 let bytes = store.get_range(&key, range.clone(), ReadCause::Merge).await?;
                 if bytes.len() as u64 != range.end - range.start {
                     return Err(StoreError::Corrupt { key, reason: "it is truncated".to_owned() });
                 } else if is_first {
-                    verify_header(&*store, key, &name, (range.start == 0).then_some(&bytes))
+                    headers
+                        .verify(&*store, key, &name, (range.start == 0).then_some(&bytes))
                         .await?;
                 }
                 Ok(buffer.fill(bytes))
-            });
+            };
+            task.spawn_on(read, &background_runtime());
             self.in_flight.push_back((window, task));
         }
         let (window, mut task) = self.in_flight.pop_front()?;
@@ -261,29 +270,10 @@ impl<'a> Inputs<'a> {
 
 /// Attributes a failed read to its object or to the store. A status cannot: a disabled encryption key and expired
 /// credentials both give 403. A read of the cluster's marker shows whether the store serves other objects.
-async fn classify(store: &dyn Store, number: ObjectId, error: StoreError) -> MergeError {
+pub(super) async fn classify(store: &dyn Store, number: ObjectId, error: StoreError) -> MergeError {
     if !is_damage(&error) && store.get(keys::MARKER).await.is_err() {
         return MergeError::Read(error);
     }
     let is_refused = matches!(error.kind(), StoreErrorKind::Denied | StoreErrorKind::Invalid);
     MergeError::Input { number, reason: error.to_string(), is_refused }
-}
-
-/// Verifies that the object under the key is the one that the extents name. `first` are its first bytes, if they were read.
-async fn verify_header(
-    store: &dyn Store,
-    key: String,
-    name: &ObjectName,
-    first: Option<&Bytes>,
-) -> Result<(), StoreError> {
-    let header = match first {
-        Some(first) => first.clone(),
-        None => store.get_range(&key, 0..OBJECT_HEADER_BYTES as u64, ReadCause::Merge).await?,
-    };
-    let reason = match ObjectHeader::decode(&header) {
-        Ok(header) if header.is_of(name) => return Ok(()),
-        Ok(_) => "its header names another object".to_owned(),
-        Err(error) => error.to_string(),
-    };
-    Err(StoreError::Corrupt { key, reason })
 }

@@ -1,6 +1,6 @@
 //! Carrying out the plan of one merge.
 
-use ottla_control_api::{MergeAssignment, PlannedExtent, retry};
+use ottla_control_api::{MergeAssignment, PlannedExtent, PlannedWork, retry};
 use ottla_env::{compiled_once, spawn_blocking};
 use ottla_format::command::{CompactedPartition, FinishMerge};
 use ottla_jobs::JobProgress;
@@ -14,7 +14,7 @@ use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeParts, joined};
 use crate::limits::{
     COMPACTION_OUTPUTS_BYTES_MAX, EXTENT_GROWTH_BYTES_MAX, KEY_MAP_BYTES, MERGE_COMMIT_TIME,
-    MERGE_OUTPUTS_BYTES,
+    MERGE_OUTPUTS_BYTES, MERGE_WINDOW_WORTHWHILE, MERGE_WINDOWS_BYTES,
 };
 
 /// Carries out merges. See the module's essay.
@@ -52,6 +52,11 @@ impl Merger {
         }
     }
 
+    /// The most objects that it reads side by side with requests of a good size.
+    pub fn inputs_max(&self) -> usize {
+        MERGE_WINDOWS_BYTES.at(self.parts.memory) / MERGE_WINDOW_WORTHWHILE
+    }
+
     /// Reads the planned extents, and commits objects in their place.
     ///
     /// # Errors
@@ -69,6 +74,26 @@ impl Merger {
 
     /// The same up to the start of the last upload. Key compaction runs to its end.
     pub(super) async fn start(
+        &self,
+        assigned: &MergeAssignment,
+        lease: &mut MergeLease,
+        uploads: &mut OutputUploads,
+    ) -> Result<(), MergeError> {
+        match assigned.plan.work() {
+            PlannedWork::Merge => self.rewrite(assigned, lease, uploads).await,
+            PlannedWork::WriteIndex => {
+                // Commits follow the order of the outputs.
+                uploads.finish().await?;
+                Box::pin(self.write_index(assigned, lease)).await
+            }
+            PlannedWork::OpenIndex => {
+                uploads.begin_merge(0);
+                Box::pin(self.open_indexes(&assigned.plan, lease)).await
+            }
+        }
+    }
+
+    async fn rewrite(
         &self,
         assigned: &MergeAssignment,
         lease: &mut MergeLease,
@@ -121,8 +146,7 @@ impl Merger {
         editor: &mut BatchEditor,
         mut outputs: OpenOutputs<'_>,
     ) -> Result<(), MergeError> {
-        let mut inputs =
-            Inputs::new(&self.parts, &assigned.plan, extents).counted_in(outputs.held());
+        let mut inputs = Inputs::new(&self.parts, &assigned.plan, extents).after(outputs.uploads());
         let can_share = inputs.can_be_shared(extents);
         let is_compaction = editor.keys.is_some();
         // Key compaction sees the time of each record.

@@ -35,6 +35,11 @@
 //! condemned with its last extent. So a merge may end anywhere. What was committed stays, what was
 //! written and not committed is an orphan, and a later merge takes the rest.
 //!
+//! # Index objects
+//!
+//! A plan can also ask for an index object, which lists extents in place of the state, or for the opening of one
+//! (`indexes`).
+//!
 //! # Young objects
 //!
 //! Consumers at the end of their partitions read young objects, from caches that know them by name. Those
@@ -44,7 +49,9 @@ mod batches;
 mod cleaner;
 mod copies;
 mod editor;
+mod headers;
 mod held;
+mod indexes;
 mod input;
 mod key_map;
 mod key_passes;

@@ -8,7 +8,6 @@ use ottla_control_api::{
 };
 use ottla_model::{ObjectId, StorageClass};
 
-use super::held::HeldInputs;
 use super::output::MergedObject;
 use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, input_of};
@@ -85,9 +84,9 @@ impl<'a> OpenOutputs<'a> {
         Ok(())
     }
 
-    /// The count of the windows in memory.
-    pub fn held(&self) -> HeldInputs {
-        self.uploads.held.clone()
+    /// The uploads of this merge and of earlier ones.
+    pub fn uploads(&self) -> &OutputUploads {
+        self.uploads
     }
 
     fn largest(&self) -> Option<u8> {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ottla_control_api::{AssignMerge, CallError, MergeMode, PlanMerge};
+use ottla_control_api::{AssignMerge, CallError, MergeMode, PlanMerge, PlannedWork};
 use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms};
 use ottla_model::{JobId, ObjectId};
 use tokio::time::Instant;
@@ -12,9 +12,7 @@ use tokio::time::Instant;
 use super::unreadable::UnreadableObjects;
 use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeOptions, MergeParts, Merger};
-use crate::limits::{
-    JOB_STALL_MAX, MERGE_AGE_DEFAULT, MERGE_LEASE_MIN, MERGE_WINDOW_WORTHWHILE, MERGE_WINDOWS_BYTES,
-};
+use crate::limits::{JOB_STALL_MAX, MERGE_AGE_DEFAULT, MERGE_LEASE_MIN};
 
 /// The merge. Without it on any node, objects and extents only grow in number.
 ///
@@ -98,7 +96,7 @@ impl MergeJob {
         let unfinished = self.uploads.unfinished();
         let lease = MergeLease::of_run(run, &mut self.lease).ok_or(MergeError::LeaseOver)?;
         let objects = PlanMerge { before: self.ages.old_before(Instant::now()), except };
-        let inputs_max = Some(MERGE_WINDOWS_BYTES.at(parts.memory) / MERGE_WINDOW_WORTHWHILE);
+        let inputs_max = Some(self.merger.inputs_max());
         let request =
             AssignMerge { unfinished, inputs_max, ..lease.request(objects, MergeMode::Background) };
         let assigned = match parts.control.assign_merge(request).await.map_err(MergeError::from) {
@@ -118,7 +116,9 @@ impl MergeJob {
             return Ok(if has_more { JobStep::More } else { JobStep::Idle });
         }
         self.merger.start(&assigned, lease, &mut self.uploads).await?;
-        parts.metrics.merge.objects.with(["read"]).add(inputs as u64);
+        if assigned.plan.work() == PlannedWork::Merge {
+            parts.metrics.merge.objects.with(["read"]).add(inputs as u64);
+        }
         tracing::debug!(level, inputs, compacted = assigned.compactions.len(), "merged");
         Ok(JobStep::More)
     }

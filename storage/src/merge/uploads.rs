@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ottla_control_api::retry;
-use ottla_env::delay;
+use ottla_env::{background_runtime, delay};
 use ottla_format::command::{CommitMerge, MergeOutcome};
 use ottla_format::object::ObjectHeader;
 use ottla_jobs::JobProgress;
@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
+use super::headers::VerifiedHeaders;
 use super::held::HeldInputs;
 use super::output::MergedObject;
 use super::{MergeError, MergeLease, MergeParts, MergeResult, Merger, joined};
@@ -42,6 +43,7 @@ pub(super) struct OutputUploads {
     pub committed: MergeResult,
     /// The windows of the present merge, and those to which outputs refer.
     pub held: HeldInputs,
+    pub headers: VerifiedHeaders,
 }
 
 struct OutputUpload {
@@ -64,6 +66,7 @@ impl OutputUploads {
             merges: 0,
             committed: MergeResult::default(),
             held: HeldInputs::default(),
+            headers: VerifiedHeaders::default(),
         }
     }
 
@@ -122,10 +125,11 @@ impl OutputUploads {
         let (mut task, turn) = (JoinSet::new(), Arc::clone(&self.retry_turn));
         let progress = self.progress.clone();
         let copied_bytes = object.copied_bytes();
-        task.spawn(async move {
+        let upload = async move {
             let uploaded = upload_output(&parts, &progress, name, object, level, &turn).await?;
             Ok(CommitMerge { inputs: inputs.into_iter().collect(), ..uploaded })
-        });
+        };
+        task.spawn_on(upload, &background_runtime());
         self.in_flight.push_back(OutputUpload {
             job: lease.job,
             merge: self.merges,
@@ -210,7 +214,7 @@ pub(super) async fn upload_output(
 }
 
 /// Writes an object, under a new key for each attempt.
-async fn upload(
+pub(super) async fn upload(
     parts: &MergeParts,
     progress: &JobProgress,
     origin: ObjectOrigin,

@@ -23,8 +23,8 @@ impl Merger {
     /// Reads the planned extents from their objects, and returns those that are not there as the plan
     /// says, in its order.
     ///
-    /// An object can also be missing because its extents have moved since the plan was made. The caller rules that out
-    /// with [`retain_unmoved`](ottla_control_api::retain_unmoved), after this call.
+    /// An object can also be missing because its extents have moved since the plan was made. The caller asks the
+    /// leader again after this call. No planned extent is indexed.
     ///
     /// # Errors
     /// When the store does not answer, so that nothing is known.

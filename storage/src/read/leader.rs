@@ -16,7 +16,7 @@ use ottla_object_io::ReadCause;
 use tokio::time::timeout;
 
 use super::{ReadError, Reader};
-use crate::limits::LEADER_QUERY_TIME_MAX;
+use crate::limits::{LEADER_QUERY_TIME_MAX, QUERIED_PARTITIONS_MAX};
 
 /// Extents of a partition from the leader.
 pub(super) struct LeaderExtents {
@@ -24,7 +24,7 @@ pub(super) struct LeaderExtents {
     pub visible: PartitionBounds,
     /// The leader's offsets, at which the extents end.
     pub bounds: PartitionBounds,
-    /// In offset order. Long ones are divided into their slices.
+    /// In offset order. Indexed ones are replaced by their lists, and long ones by their slices.
     pub extents: Vec<Arc<Extent>>,
     /// The aborted ranges in them, as of `bounds`.
     pub aborted: Vec<AbortedRange>,
@@ -38,6 +38,28 @@ impl Reader {
         let reply = self.control.partition_bounds(partition);
         let bounds = in_time(reply).await?.ok_or(ReadError::UnknownPartition)?;
         Ok(self.view.merge_bounds(partition, bounds))
+    }
+
+    /// The same for many partitions, in their order, with one query for thousands of them.
+    #[compiled_once]
+    pub async fn bounds_of(
+        &self,
+        partitions: &[PartitionId],
+    ) -> Vec<Result<PartitionBounds, ReadError>> {
+        let mut found = Vec::with_capacity(partitions.len());
+        for partitions in partitions.chunks(QUERIED_PARTITIONS_MAX) {
+            let behind_all =
+                |&partition| FindExtents { partition, from: Offset(i64::MAX), max_bytes: 0 };
+            let finds = partitions.iter().map(behind_all).collect();
+            match in_time(self.locate_extents(LocateExtents { applied: None, finds })).await {
+                Ok(located) => {
+                    let pages = partitions.iter().zip(located.pages);
+                    found.extend(pages.map(|(id, page)| Ok(self.merge_page(*id, page)?.visible)));
+                }
+                Err(error) => found.extend(partitions.iter().map(|_| Err(error.clone().into()))),
+            }
+        }
+        found
     }
 
     /// Extents from an offset on.
@@ -69,14 +91,12 @@ impl Reader {
         page: ExtentPage,
     ) -> Result<LeaderExtents, ReadError> {
         let mut found = self.merge_page(find.partition, page)?;
-        let is_long = |extent: &Arc<Extent>| extent.flags.contains(ExtentFlags::LONG);
-        if let Some(at) = found.extents.iter().position(is_long) {
-            // Only the first extent is worth a wait for its index.
-            let long = found.extents.split_off(at).swap_remove(0);
-            if at == 0 {
-                found.extents = self.slices(long, ReadCause::CatchUp).await?;
-                found.extents.retain(|slice| slice.last_offset >= find.from);
-            }
+        if let Some(indexed) = take_first_with(&mut found.extents, ExtentFlags::INDEXED) {
+            found.extents = self.listed_extents(&indexed, find.from, ReadCause::CatchUp).await?;
+        }
+        if let Some(long) = take_first_with(&mut found.extents, ExtentFlags::LONG) {
+            found.extents = self.slices(long, ReadCause::CatchUp).await?;
+            found.extents.retain(|slice| slice.last_offset >= find.from);
         }
         let mut bytes = 0;
         found.extents.retain(|extent| {
@@ -96,6 +116,17 @@ impl Reader {
         #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
         let reply = self.control.find_timestamp(partition, query);
         let mut found = self.merge_page(partition, in_time(reply).await?)?;
+        if let Some(indexed) = take_first_with(&mut found.extents, ExtentFlags::INDEXED) {
+            let from = found.bounds.log_start;
+            let listed = self.listed_extents(&indexed, from, ReadCause::Timestamp).await?;
+            let time = match query {
+                TimestampQuery::AtOrAfter(time) => Some(time),
+                TimestampQuery::Max => listed.iter().map(|extent| extent.max_timestamp).max(),
+            };
+            let candidate = listed.iter().find(|extent| Some(extent.max_timestamp) >= time);
+            // The late record may be deleted. The search then continues behind the list.
+            found.extents.extend(candidate.or(listed.last()).cloned());
+        }
         if let Some(extent) = found.extents.pop() {
             let mut slices = self.slices(extent, ReadCause::Timestamp).await?;
             slices.retain(|slice| slice.last_offset >= found.bounds.log_start);
@@ -117,6 +148,13 @@ impl Reader {
         let visible = self.view.merge_bounds(partition, bounds);
         Ok(LeaderExtents { visible, bounds, extents: page.extents, aborted: page.aborted })
     }
+}
+
+/// Ends a page before its first extent with a flag. Returns that extent if the page began with it: only then is it worth
+/// the wait for a request.
+fn take_first_with(extents: &mut Vec<Arc<Extent>>, flag: ExtentFlags) -> Option<Arc<Extent>> {
+    let at = extents.iter().position(|extent| extent.flags.contains(flag))?;
+    extents.drain(at..).next().filter(|_| at == 0)
 }
 
 /// The reply to a query, or after its time-out an error that the client can retry.

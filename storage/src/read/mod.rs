@@ -44,6 +44,7 @@ mod batch_positions;
 mod extent_part;
 mod extent_read;
 mod fetch;
+mod indexed_extents;
 mod leader;
 mod load;
 mod loaded;
@@ -97,6 +98,7 @@ pub struct Reader {
     batch_positions: BatchPositions,
     time_indexes: TimeIndexes,
     long_extents: long_extents::LongExtents,
+    indexes: indexed_extents::RememberedIndexes,
     /// The budget of the extents that look-ups by timestamp read.
     timestamp_memory: Budget,
     /// Permits to scan records for look-ups by timestamp.
@@ -277,6 +279,7 @@ impl Reader {
             batch_positions: BatchPositions::new(),
             time_indexes: TimeIndexes::new(),
             long_extents: long_extents::LongExtents::new(),
+            indexes: indexed_extents::RememberedIndexes::new(),
             timestamp_memory: timestamp_memory(memory, &metrics),
             record_scans: FairSemaphore::new(RECORD_SCANS_MAX),
             memory,

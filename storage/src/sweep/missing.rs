@@ -137,7 +137,7 @@ impl Sweeper {
                 object = %name,
                 "an object is still missing from the store: its records at the start of partitions \
                  are skipped permanently. If it is restored now, it is deleted unless it holds \
-                 other records"
+                 other records. Records that an index object lists stay until `ottla fsck --repair`"
             );
         }
         for trim in trims {

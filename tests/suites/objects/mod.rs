@@ -2,6 +2,7 @@
 //! was (I-ONE).
 
 mod compacted_shapes;
+mod index_objects;
 mod key_compaction;
 mod merges;
 mod object_commands;

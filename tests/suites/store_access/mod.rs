@@ -1,6 +1,7 @@
 //! A node's address and identity in its store. Each process has only the test's variables and home directory.
 
 mod conditions;
+mod https;
 
 use std::fs;
 

@@ -78,7 +78,9 @@ impl EarlierBrokers {
         let uploader = match command {
             CommandBody::CommitObjects(commit) => commit.author,
             CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
-            CommandBody::CommitOutput(commit) => state.lease(commit.job)?.holder,
+            CommandBody::CommitOutput(commit) | CommandBody::CommitIndex(commit) => {
+                state.lease(commit.job)?.holder
+            }
             CommandBody::CommitMove(_) => state.lease(JobId::MOVE)?.holder,
             _ => return None,
         };
@@ -151,7 +153,10 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
             let last = commit.objects.last()?;
             state.undecided_upload(commit.author, last.seq, last.attempt)
         }
-        CommandBody::CommitMerge(_) | CommandBody::CommitOutput(_) | CommandBody::CommitMove(_) => {
+        CommandBody::CommitMerge(_)
+        | CommandBody::CommitOutput(_)
+        | CommandBody::CommitIndex(_)
+        | CommandBody::CommitMove(_) => {
             // Only the state machine knows the nonce in the name, and whether the lease still counts.
             let known = state.objects().last();
             let (mut trial, index) = (state.clone(), AppliedIndex(state.applied().0 + 1));

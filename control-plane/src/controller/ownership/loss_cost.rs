@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ottla_control_api::{ObjectStanding, Query, QueryResult};
+use ottla_control_api::ObjectStanding;
 use ottla_env::compiled_once;
 use ottla_model::{ObjectId, ObjectName};
 use ottla_object_io::{FolderListing, Store, StoreError, keys};
@@ -61,9 +61,10 @@ fn records_after(copy: &State, newest: &State) -> i64 {
 
 fn records_without_object(copy: &State, present: &BTreeSet<ObjectName>) -> i64 {
     let live = copy.objects().iter().filter(|(_, object)| object.references > 0);
-    let gone: Vec<ObjectId> =
-        live.filter(|(_, object)| !present.contains(&object.name)).map(|(id, _)| id).collect();
-    let Some(QueryResult::MergePlan(plan)) = copy.answer(&Query::ExtentsIn(gone)) else { return 0 };
+    // A repair rebuilds an index object. A pinned object counts with all records that it may have.
+    let gone = live.filter(|(_, object)| !object.is_index() && !present.contains(&object.name));
+    let gone: Vec<ObjectId> = gone.map(|(id, _)| id).collect();
+    let plan = copy.extents_and_indexes_in(&gone);
     let records = plan.extents.iter().map(|extent| {
         let log_start = copy.bounds(extent.partition).map_or(0, |bounds| bounds.log_start.0);
         extent.last_offset.0 + 1 - extent.base_offset.0.max(log_start)

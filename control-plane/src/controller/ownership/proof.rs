@@ -100,6 +100,7 @@ impl ProofGate {
             | CommandBody::CommitMerge(_)
             | CommandBody::CommitMove(_)
             | CommandBody::CommitOutput(_)
+            | CommandBody::CommitIndex(_)
             | CommandBody::ChangeOwned(_)
             | CommandBody::EndTransaction(EndTransaction { commits: true, .. }) => {
                 self.clone().commit(proposer, command)

@@ -27,7 +27,7 @@ pub struct AssignMerge {
     /// The kind of work.
     pub mode: MergeMode,
     /// The most objects that it reads side by side with requests of a good size. A first merge may wait for so many.
-    /// Not 0. `None`: it states no number, as a compactor of an earlier version.
+    /// Not 0. `None`: it states no number, as a compactor of an earlier version, and is not asked to write index objects.
     pub inputs_max: Option<usize>,
 }
 

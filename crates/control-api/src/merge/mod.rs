@@ -5,12 +5,16 @@
 
 mod assignment;
 mod configs;
+mod indexes;
 mod layout;
 mod plan;
 mod purge;
 
 use async_trait::async_trait;
-use ottla_format::command::{CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome};
+use ottla_format::command::{
+    CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome, OpenIndex,
+};
+use ottla_format::state::is_index_level;
 use ottla_model::{ExtentFlags, JobId};
 
 use crate::{CallError, ControlPlane, JobLeases, OpError, TypedCalls as _, commands, queries};
@@ -19,12 +23,14 @@ pub use assignment::{
     AssignMerge, MergeAssignment, MergeMode, MergeOverview, PlannedCompaction, PurgeProgress,
 };
 pub use configs::MergeConfigs;
+pub use indexes::{INDEX_EXTENTS_MAX, INDEXED_EXTENT_BYTES, IndexedRun, LISTED_EXTENTS_MAX};
 pub use layout::{
     LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS,
     OUTPUT_EXCESS_BYTES, OutputLimit, TopicLayout,
 };
 pub use plan::{
     MergeCursor, MergeCursors, MergePlan, MergeStep, PlanMerge, PlannedExtent, PlannedTransactions,
+    PlannedWork,
 };
 pub use purge::{PartitionCleanup, PurgeBacklog};
 
@@ -40,7 +46,7 @@ pub trait MergeControl: JobLeases {
     /// The next merge for the holder of a lease. No other holder gets its extents meanwhile.
     async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>>;
 
-    /// Commits an object of a merge or of the move. May be repeated.
+    /// Commits an object of a merge or of the move, or an index object. May be repeated.
     async fn commit_merge(
         &self,
         job: JobId,
@@ -49,6 +55,9 @@ pub trait MergeControl: JobLeases {
 
     /// See [`FinishMerge`]. May be repeated.
     async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>>;
+
+    /// See [`OpenIndex`]. May be repeated.
+    async fn open_index(&self, command: OpenIndex) -> Result<(), OpError<Fenced>>;
 }
 
 #[async_trait]
@@ -94,6 +103,9 @@ impl<C: ControlPlane> MergeControl for C {
     ) -> Result<MergeOutcome, OpError<Fenced>> {
         let has_long = output.extents.iter().any(|extent| extent.flags.contains(ExtentFlags::LONG));
         let command = match job {
+            _ if is_index_level(output.level) => {
+                commands::commit_index(CommitOutput { job, output })
+            }
             JobId::MOVE => commands::commit_move(output),
             JobId::MERGE if !has_long => commands::commit_merge(output),
             _ => commands::commit_output(CommitOutput { job, output }),
@@ -103,5 +115,9 @@ impl<C: ControlPlane> MergeControl for C {
 
     async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>> {
         self.apply(commands::finish_merge(command)).await?.reply.map_err(OpError::Refused)
+    }
+
+    async fn open_index(&self, command: OpenIndex) -> Result<(), OpError<Fenced>> {
+        self.apply(commands::open_index(command)).await?.reply.map_err(OpError::Refused)
     }
 }

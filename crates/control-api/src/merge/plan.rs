@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_format::codec::{ByteReader, DecodeError};
+use ottla_format::command::MergedExtent;
+use ottla_format::state::is_index_level;
 use ottla_format::wire_value::{WireValue, put_trailing, read_trailing, wire_enum, wire_struct};
 use ottla_model::{
     AbortedRange, BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, ProducerId,
     TimestampMs, TopicId,
 };
 
-use crate::view::ObjectRef;
+use crate::view::{Extent, ExtentBytes, ObjectRange, ObjectRef};
 
 /// A request for the next merge.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +110,67 @@ pub struct MergePlan {
     pub transactions: Vec<PlannedTransactions>,
 }
 
+impl MergePlan {
+    /// The plan that reads these extents, which are in order. Inline ones are left out.
+    pub fn of_extents(extents: &[(PartitionId, Extent)]) -> Self {
+        let stored = extents.iter().filter_map(|(partition, extent)| match &extent.bytes {
+            ExtentBytes::Object(range) => Some((*partition, extent, range)),
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
+        });
+        let objects: BTreeMap<ObjectId, &Arc<ObjectRef>> =
+            stored.clone().map(|(.., range)| (range.object.id, &range.object)).collect();
+        let inputs: BTreeMap<ObjectId, u32> = objects.keys().copied().zip(0..).collect();
+        let planned = stored.map(|(partition, extent, range)| PlannedExtent {
+            partition,
+            base_offset: extent.base_offset,
+            last_offset: extent.last_offset,
+            max_timestamp: extent.max_timestamp,
+            flags: extent.flags,
+            input: inputs[&range.object.id],
+            position: range.position,
+            length: range.length,
+        });
+        Self {
+            level: 0,
+            extents: planned.collect(),
+            inputs: objects.into_values().cloned().collect(),
+            next_object: ObjectId(0),
+            transactions: Vec::new(),
+        }
+    }
+
+    /// A planned extent with its object; `None` when the plan lacks that.
+    pub fn extent(&self, planned: &PlannedExtent) -> Option<Extent> {
+        let PlannedExtent { base_offset, last_offset, max_timestamp, flags, .. } = *planned;
+        let object = Arc::clone(self.inputs.get(planned.input as usize)?);
+        let range = ObjectRange { object, position: planned.position, length: planned.length };
+        let bytes = ExtentBytes::Object(range);
+        Some(Extent { base_offset, last_offset, max_timestamp, flags, bytes })
+    }
+
+    /// The work that the plan asks of a compactor.
+    pub fn work(&self) -> PlannedWork {
+        if is_index_level(self.level) {
+            PlannedWork::WriteIndex
+        } else if self.extents.iter().any(PlannedExtent::is_indexed) {
+            PlannedWork::OpenIndex
+        } else {
+            PlannedWork::Merge
+        }
+    }
+}
+
+/// The kinds of plans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlannedWork {
+    /// The records are read and written anew.
+    Merge,
+    /// The extents are listed in an index object. No record is read.
+    WriteIndex,
+    /// The indexed extents are replaced by those that they list. No record is read.
+    OpenIndex,
+}
+
 impl WireValue for MergePlan {
     fn put(&self, out: &mut Vec<u8>) {
         let Self { level, inputs, extents, next_object, transactions } = self;
@@ -161,6 +224,28 @@ pub struct PlannedExtent {
     pub position: BytePosition,
     /// Length in bytes.
     pub length: u32,
+}
+
+impl PlannedExtent {
+    /// Whether its input is an index object, which lists the extents with its records.
+    pub fn is_indexed(&self) -> bool {
+        self.flags.contains(ExtentFlags::INDEXED)
+    }
+
+    /// The same extent as commands have it.
+    pub fn as_merged(&self) -> MergedExtent {
+        let Self { partition, base_offset, max_timestamp, flags, position, length, .. } = *self;
+        let last_offset_delta = self.last_offset.0.wrapping_sub(base_offset.0) as u32;
+        MergedExtent {
+            partition,
+            base_offset,
+            last_offset_delta,
+            max_timestamp,
+            flags,
+            position,
+            length,
+        }
+    }
 }
 
 wire_struct!(PlannedExtent {

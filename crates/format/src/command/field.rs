@@ -2,7 +2,7 @@
 
 use ottla_model::{
     AppliedIndex, Attempt, BrokerAuthor, BrokerEpoch, BrokerId, FeatureLevel, GroupId, JobId,
-    JobOutput, LeaderEpoch, LeaseEpoch, ObjectSeq, Offset, PartitionId, PartitionIndex,
+    JobOutput, LeaderEpoch, LeaseEpoch, ObjectId, ObjectSeq, Offset, PartitionId, PartitionIndex,
     ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId,
 };
 
@@ -71,6 +71,7 @@ number_fields! {
     JobOutput: "output",
     LeaderEpoch: "leader epoch",
     LeaseEpoch: "lease epoch",
+    ObjectId: "object id",
     ObjectSeq: "object sequence",
     Offset: "offset",
     PartitionIndex: "partition index",

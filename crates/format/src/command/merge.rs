@@ -8,6 +8,7 @@ use ottla_model::{
 use super::field::{CommandField, ListedField};
 use super::jobs::{put_object_ids, read_object_ids};
 use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_varint, put_zigzag};
+use crate::object::{ListedExtent, put_list, read_list};
 use crate::wire_value::{WireValue, wire_struct};
 
 /// See [`CommandBody::CommitMerge`](super::CommandBody::CommitMerge).
@@ -215,6 +216,32 @@ impl CommandField for CompactedPartition {
 impl ListedField for CompactedPartition {
     const BYTES_MIN: usize = 20;
     const COUNT: &'static str = "partition count";
+}
+
+/// The list of one indexed extent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenedList {
+    /// The partition of the indexed extent.
+    pub partition: PartitionId,
+    /// At least one. They follow each other, and cover its offsets.
+    pub extents: Vec<ListedExtent>,
+}
+
+/// `partition · list`, as in an [index object](crate::object::ExtentIndex)
+impl CommandField for OpenedList {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.encode(out);
+        put_list(out, &self.extents);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        Ok(Self { partition: PartitionId::decode(r, version)?, extents: read_list(r)? })
+    }
+}
+
+impl ListedField for OpenedList {
+    const BYTES_MIN: usize = 25;
+    const COUNT: &'static str = "list count";
 }
 
 /// The outcome of a merge.

@@ -21,7 +21,8 @@
 
 use ottla_model::{
     BrokerAuthor, BrokerEpoch, FeatureLevel, GroupEpoch, GroupId, JobId, JobOutput, LeaderEpoch,
-    LeaseEpoch, Offset, PartitionId, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId,
+    LeaseEpoch, ObjectId, Offset, PartitionId, ProducerId, ProducerIdAndEpoch, TimestampMs,
+    TopicId,
 };
 
 use super::declare::{command_struct, commands};
@@ -34,7 +35,7 @@ use super::{
     CreateTopicRefusal, DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal, EndSession,
     EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange,
     JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange, MirrorRefusal,
-    ObjectOutcome, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup, RegisterBroker,
+    ObjectOutcome, OpenedList, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup, RegisterBroker,
     RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult, SkippedSequences,
     StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
 };
@@ -315,6 +316,21 @@ commands! {
 
     /// Changes the documents and holds of a transactional id, and may commit its transaction: all of it, or nothing.
     60 ChangeOwned(command: ChangeOwned) as change_owned -> OwnedChanged, levels [15];
+
+    /// Commits an index object. Each of its extents is indexed, and replaces the extents of the inputs that it lists.
+    61 CommitIndex(commit: CommitOutput) as commit_index -> MergeCommitted, levels [16];
+
+    /// Replaces indexed extents by those that they list. A repetition changes nothing.
+    62 OpenIndex(open: OpenIndex {
+        /// The merge, or one of its assistants.
+        job: JobId,
+        /// Its lease.
+        lease: LeaseEpoch,
+        /// The index object.
+        index: ObjectId,
+        /// A list whose indexed extent is gone is ignored.
+        lists: Vec<OpenedList>,
+    }) as open_index -> MergeFinished, levels [16];
 }
 
 wire_replies! {

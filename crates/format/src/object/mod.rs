@@ -47,6 +47,7 @@
 //! object. The runs include dead bytes of refused or left-out batches: only the control plane knows
 //! which batches were stored.
 
+mod extent_index;
 mod header;
 mod time_index;
 
@@ -60,6 +61,10 @@ use ottla_model::{
 
 use crate::checksum::crc32c_join;
 use crate::codec::{ByteReader, DecodeError, Result, check_crc, put_varint};
+#[cfg(test)]
+pub(crate) use extent_index::tests::list as sample_list;
+pub use extent_index::{ExtentIndex, ExtentIndexEncoder, IndexedObject, ListedExtent};
+pub(crate) use extent_index::{put_list, read_list};
 pub use header::{OBJECT_HEADER_BYTES, ObjectHeader};
 pub use time_index::{TimeIndex, TimeIndexEntry};
 
@@ -67,6 +72,9 @@ pub use time_index::{TimeIndex, TimeIndexEntry};
 pub const OBJECT_TRAILER_BYTES: usize = 20;
 /// The first byte of a batch that the batch's own CRC covers.
 pub const BATCH_CRC_FROM: usize = 21;
+
+/// The topic of the runs that have no records. Topic ids are random, so no topic has this one.
+const NO_TOPIC: TopicId = TopicId(u128::MAX);
 
 const TRAILER_MAGIC: [u8; 4] = *b"OTWE";
 /// The fewest bytes of a run in the footer. A damaged count is checked against it.
@@ -386,8 +394,14 @@ fn decode_run(reader: &mut ByteReader<'_>) -> Result<Run> {
     Ok(Run { partition, position, length, records, batches, checksum, producers })
 }
 
-/// Decodes a whole object and verifies every byte. Its time index is not among the runs.
+/// Decodes a whole object and verifies every byte. Returns the runs with records: an index object has none.
 pub fn decode_object(bytes: &[u8]) -> Result<(ObjectHeader, Vec<Run>)> {
+    let (header, mut runs) = decode_all_runs(bytes)?;
+    runs.retain(|run| run.partition.topic != NO_TOPIC);
+    Ok((header, runs))
+}
+
+fn decode_all_runs(bytes: &[u8]) -> Result<(ObjectHeader, Vec<Run>)> {
     let header = ObjectHeader::decode(bytes)?;
     let (body, trailer) =
         bytes.split_last_chunk::<OBJECT_TRAILER_BYTES>().ok_or(DecodeError::Truncated {
@@ -398,14 +412,11 @@ pub fn decode_object(bytes: &[u8]) -> Result<(ObjectHeader, Vec<Run>)> {
     let trailer = ObjectTrailer::decode(trailer, bytes.len() as u64)?;
     let mut reader = ByteReader::new(body);
     let data = reader.take(trailer.footer_position.0 as usize, "object data")?;
-    let mut runs = trailer.decode_footer(reader.take(reader.remaining(), "object footer")?)?;
+    let runs = trailer.decode_footer(reader.take(reader.remaining(), "object footer")?)?;
     let mut reader = ByteReader::new(data);
     reader.take(OBJECT_HEADER_BYTES, "object header")?;
     for run in &runs {
         check_crc("run", reader.take(run.length as usize, "run")?, run.checksum)?;
-    }
-    if runs.last().is_some_and(Run::is_time_index) {
-        runs.pop();
     }
     Ok((header, runs))
 }

@@ -17,13 +17,13 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use ottla_model::{BytePosition, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
+use ottla_model::{BytePosition, Offset, PartitionId, PartitionIndex, TimestampMs};
 
-use super::{BATCH_CRC_FROM, BatchSummary, ObjectEncoder, Run, bad_magic, invalid};
+use super::{BATCH_CRC_FROM, BatchSummary, NO_TOPIC, ObjectEncoder, Run, bad_magic, invalid};
 use crate::codec::{ByteReader, DecodeError, Result, check_crc};
 
-/// The partition of the run that is the index. Topic ids are random, so no topic has this one.
-const PARTITION: PartitionId = PartitionId { topic: TopicId(u128::MAX), index: PartitionIndex(0) };
+/// The partition of the run that is the index.
+const PARTITION: PartitionId = PartitionId { topic: NO_TOPIC, index: PartitionIndex(0) };
 
 const MAGIC: [u8; 4] = *b"OTTI";
 const VERSION: u16 = 2;

@@ -26,6 +26,8 @@ pub const EXTENT_INLINE_OVERHEAD_BYTES: usize = 128;
 ///
 /// `base offset zigzag · last less base varint · max timestamp zigzag · flags u8, with 0x80 for
 /// inline · of an object: object varint, position varint, length varint · inline: bytes`
+///
+/// The flag [`ExtentFlags::INDEXED`] needs version 3.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtentEntry {
     /// Offset of its first record.
@@ -95,6 +97,11 @@ impl ExtentEntry {
         }
     }
 
+    /// Whether it stands for the extents that an index object lists.
+    pub fn is_indexed(&self) -> bool {
+        self.flags.contains(ExtentFlags::INDEXED)
+    }
+
     /// The number of bytes that it holds by value.
     pub fn inline_bytes(&self) -> u64 {
         match &self.location {
@@ -111,6 +118,9 @@ impl ExtentEntry {
 
 impl StoredValue for ExtentEntry {
     fn version(&self) -> u8 {
+        if self.is_indexed() {
+            return 3;
+        }
         1 + u8::from(self.inline_bytes() > EXTENT_INLINE_BYTES_MAX as u64)
     }
 
@@ -140,7 +150,9 @@ impl StoredValue for ExtentEntry {
         }
         let max_timestamp = TimestampMs(r.zigzag("extent max timestamp")?);
         let bits = r.u8("extent flags")?;
-        let known = ExtentFlags::from_bits(bits & !INLINE);
+        let may_be_indexed = version >= 3 && bits & INLINE == 0;
+        let known = ExtentFlags::from_bits(bits & !INLINE)
+            .filter(|flags| may_be_indexed || !flags.contains(ExtentFlags::INDEXED));
         let flags = known.ok_or_else(|| invalid("extent flags", bits))?;
         let location = if bits & INLINE == 0 { read_range(r)? } else { read_inline(version, r)? };
         Ok(Self { base_offset, last_offset_delta, max_timestamp, flags, location })

@@ -37,6 +37,7 @@ mod document;
 mod entity_configs;
 mod extent;
 mod group;
+mod index_object;
 mod job;
 mod key;
 mod leader_moves;
@@ -76,6 +77,7 @@ pub use extent::{
     LONG_INLINE_BYTES_MAX, inline_length_max,
 };
 pub use group::{GroupEntry, StoredOffset};
+pub use index_object::{IndexObjectEntry, PinnedObject, index_level, is_index_level, record_level};
 pub use job::JobEntry;
 pub use key::KeyPart;
 pub use leader_moves::LeaderMovesEntry;
@@ -106,7 +108,7 @@ records! {
     /// A chunk of a partition's extents, by the base offset of the first; never negative. In the
     /// state digest: one extent.
     4 Extents(partition: PartitionId, first: Offset)
-        => Vec<ExtentEntry>, "a chunk of extents", levels [1, 15];
+        => Vec<ExtentEntry>, "a chunk of extents", levels [1, 15, 16];
 
     /// A producer in a partition.
     5 Producer(partition: PartitionId, producer: ProducerId)
@@ -212,4 +214,6 @@ records! {
     36 Job(job: JobId) => JobEntry, "a stored job", levels [15];
     /// A document, by the index of the command that created it and its position among that command's writes.
     37 Document(created: u64, position: u64) => DocumentEntry, "a document", levels [15];
+    /// A live index object, by its number.
+    38 IndexObject(object: u64) => IndexObjectEntry, "an index object", levels [16];
 }

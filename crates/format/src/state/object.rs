@@ -34,13 +34,14 @@ pub struct ObjectEntry {
     pub name: ObjectName,
     /// Length in bytes.
     pub size: u64,
-    /// The bytes that extents refer to.
+    /// The bytes that extents refer to, in the state or in index objects. 0 for an index object.
     pub live_bytes: u64,
-    /// The number of extents that refer to it.
+    /// The number of extents that refer to it, and of index objects that pin it.
     pub references: u32,
     /// Live exactly while `references` is not 0.
     pub status: ObjectStatus,
-    /// How many merges its records have been through; 0 for an object that a broker wrote.
+    /// How many merges its records have been through; 0 for an object that a broker wrote. An index object has an
+    /// [`index_level`](super::index_level).
     pub level: u8,
     /// The replicated time since which it may hold records that no partition serves from it. Objects of level 0 may from
     /// their commit on. See also [`Self::ALL_LIVE`] and [`Self::UNTRACKED`].
@@ -75,6 +76,16 @@ impl ObjectEntry {
 
     /// The `dead_since` of an object that was committed below feature level 13.
     pub const UNTRACKED: TimestampMs = TimestampMs(i64::MIN);
+
+    /// Whether it is an index object.
+    pub fn is_index(&self) -> bool {
+        super::is_index_level(self.level)
+    }
+
+    /// Whether an index object may list its extents. A pin has 32 bits of bytes.
+    pub fn can_be_pinned(&self) -> bool {
+        self.level > 0 && !self.is_index() && self.size <= u64::from(u32::MAX)
+    }
 
     /// Appends the entry's bytes.
     pub fn put(&self, out: &mut Vec<u8>) {

@@ -86,6 +86,9 @@ fn number(bytes: &[u8], at: usize) -> usize {
 fn read_object(bytes: &[u8]) -> Verdict {
     let (header, _) = decode_object(bytes)?;
     assert_eq!(bytes[..OBJECT_HEADER_BYTES], header.encode());
+    if let Ok(index) = ottla_format::object::ExtentIndex::decode(bytes.to_vec().into()) {
+        index.lists()?;
+    }
     Ok(())
 }
 

@@ -19,7 +19,9 @@ use ottla_env::{Clock, Random, compiled_once, delay, spawn_blocking};
 use ottla_format::codec::DecodeError;
 use ottla_format::command::CommandBody;
 use ottla_model::cut::{ClusterCut, CutSummary};
-use ottla_model::{ClientKey, ClusterId, LeaderEpoch, Offset, PartitionId, TimestampMs};
+use ottla_model::{
+    ClientKey, ClusterId, ExtentFlags, LeaderEpoch, Offset, PartitionId, TimestampMs,
+};
 use ottla_object_io::{ClaimError, OpenError, Store, StoreErrorKind, StoreOptions, bucket_cluster};
 use ottla_storage::cache::Cache;
 use ottla_storage::read::{
@@ -307,7 +309,10 @@ impl BucketReader {
             matches!(&error, ReadError::Storage(one) if one.kind() == StoreErrorKind::NotFound);
         // No owner may have run since the rule has deleted it.
         let is_expired = is_gone && self.options.controller.lifecycle_age.is_some();
-        match page.extents.first().filter(|_| is_expired) {
+        // An indexed extent has records in later objects, too.
+        let first =
+            page.extents.first().filter(|first| !first.flags.contains(ExtentFlags::INDEXED));
+        match first.filter(|_| is_expired) {
             Some(extent) => ReadOnlyFetch::DeletedUntil(extent.last_offset.plus(1)),
             None => ReadOnlyFetch::Failed(error),
         }

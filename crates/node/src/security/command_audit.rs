@@ -119,6 +119,8 @@ fn is_step_of_a_job(kind: CommandKind) -> bool {
             | Kind::CommitMove
             | Kind::CommitInline
             | Kind::FinishMerge
+            | Kind::CommitIndex
+            | Kind::OpenIndex
             | Kind::ForgetObjects
             | Kind::ConfirmCondemned
     )

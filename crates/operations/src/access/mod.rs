@@ -30,8 +30,8 @@ use ottla_client::failure::Failure;
 use ottla_config::Config;
 use ottla_control_api::security::{SecuritySnapshot, SecurityStore};
 use ottla_control_api::{
-    CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, TopicStorage, TypedCalls as _,
-    queries,
+    CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, PlannedWork, TopicStorage,
+    TypedCalls as _, queries,
 };
 use ottla_env::{Random, compiled_once};
 use ottla_model::{ClusterId, NamespaceName, ObjectId, ObjectName};
@@ -300,14 +300,22 @@ pub async fn objects_in_store(config: &Config) -> Result<(ClusterId, Vec<ListedO
 
 /// The bytes of a plan's extents.
 pub fn bytes_of_plan(plan: &MergePlan) -> u64 {
-    plan.extents.iter().map(|extent| u64::from(extent.length)).sum()
+    match plan.work() {
+        PlannedWork::Merge => plan.extents.iter().map(|extent| u64::from(extent.length)).sum(),
+        PlannedWork::WriteIndex | PlannedWork::OpenIndex => 0,
+    }
 }
+
+/// The extents of a large object, if they are just long enough for an index object.
+const PINNED_EXTENTS_USUAL: u64 = 160;
 
 /// Groups of objects whose extents fit into one answer.
 pub fn pages(objects: &[KnownObject]) -> impl Iterator<Item = &[KnownObject]> {
     let mut extents = 0;
     objects.chunk_by(move |_, next| {
-        extents += u64::from(next.extents);
+        // The extents that index objects list are not in its count.
+        let hidden = if next.level > 0 { PINNED_EXTENTS_USUAL } else { 0 };
+        extents += u64::from(next.extents).max(hidden);
         let fits = extents <= EXTENT_PAGE;
         if !fits {
             extents = 0;

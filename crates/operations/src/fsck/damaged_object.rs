@@ -53,6 +53,12 @@ impl DamagedObject {
         salvage(extent, own.unwrap_or_default())
     }
 
+    /// Its bytes, unless it is missing or they are those of another object.
+    pub fn own_bytes(&self) -> Option<&[u8]> {
+        let is_own = |header: ObjectHeader| header.is_of(&self.object.name);
+        self.bytes.as_deref().filter(|bytes| ObjectHeader::decode(bytes).is_ok_and(is_own))
+    }
+
     /// Copies the bytes to a folder that no sweep lists. Returns their key; `None` for a missing object.
     ///
     /// # Errors

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{
-    KnownObject, MergeAssignment, MergePlan, PlannedExtent, retain_unmoved, trims_behind,
+    KnownObject, MergeAssignment, MergePlan, PlannedExtent, PlannedWork, trims_behind,
 };
 use ottla_env::Clock;
 use ottla_model::{BrokerAuthor, ClusterId, JobId, ObjectId, Offset, PartitionId, TimestampMs};
@@ -34,10 +34,14 @@ use crate::access::{ClusterAccess, bytes_of_plan, pages};
 use crate::error::OperationError;
 use crate::lease::{as_compactor, take_lease};
 use crate::lost_extents::retain_lost;
+use crate::object_extents::{extents_and_indexes_in, retain_unmoved};
 use crate::progress::{self, StepUnit};
 
 /// An unfinished upload of this age is nobody's any more.
 const UPLOAD_AGE_MS: i64 = 86_400_000;
+
+/// The index objects of so many objects are found with one query.
+const OPENED_OBJECTS_MAX: usize = 64;
 
 /// The result of a repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -143,7 +147,7 @@ impl RepairRun<'_> {
         }
         // These reads took time, and a trim has no condition.
         let mut lost = plan.clone();
-        retain_unmoved(&*self.access.control, &mut lost).await?;
+        retain_unmoved(self.access, &mut lost).await?;
         let place = |extent: &PlannedExtent| (extent.partition, extent.base_offset);
         let unmoved: BTreeSet<_> = lost.extents.iter().map(place).collect();
         lost_parts.retain(|(whole, _)| unmoved.contains(&place(whole)));
@@ -174,6 +178,16 @@ impl RepairRun<'_> {
         let mut lease = take_lease(access, JobId::MERGE, acquire).await?;
         let merger = access.merger();
         progress::begin("replacing damaged records");
+        let of_damage = damaged.iter().flat_map(by_object).map(|(object, _)| object.id);
+        let objects: Vec<ObjectId> =
+            of_damage.chain(to_rewrite.iter().map(|object| object.id)).collect();
+        // Only extents in the state can be replaced.
+        for objects in objects.chunks(OPENED_OBJECTS_MAX) {
+            let plan = extents_and_indexes_in(access, &objects.iter().copied().collect()).await?;
+            if plan.work() == PlannedWork::OpenIndex {
+                Box::pin(merger.merge(&plan.into(), &mut lease)).await?;
+            }
+        }
         for plan in damaged {
             let mut lost = MergePlan { extents: Vec::new(), ..plan.clone() };
             for (object, extents) in by_object(plan) {

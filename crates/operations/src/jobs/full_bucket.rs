@@ -120,7 +120,7 @@ async fn needed_objects(
             _ => needed.extend((Some(object.id) < newest_output).then_some(object.id)),
         }
     }
-    let plan = archived.extents_in(&referenced);
+    let plan = archived.extents_and_indexes_in(&referenced);
     let mut log_starts = BTreeMap::new();
     for partition in plan.extents.iter().map(|extent| extent.partition).collect::<BTreeSet<_>>() {
         log_starts.insert(partition, log_start(access, partition).await?);
@@ -130,6 +130,12 @@ async fn needed_objects(
             needed.insert(plan.inputs[extent.input as usize].id);
         }
     }
+    // Only the lists tell which of its objects an index object needs.
+    let pins = archived.objects().index_objects().pinning(&referenced);
+    let pinned =
+        pins.into_iter().filter(|(_, indexes)| indexes.iter().any(|id| needed.contains(id)));
+    let pinned: Vec<ObjectId> = pinned.map(|(object, _)| object).collect();
+    needed.extend(pinned);
     Ok(needed)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_control_api::{MergeMode, PlanMerge};
+use ottla_control_api::{AssignMerge, MergeMode, PlanMerge, PlannedWork};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, JobId, ObjectId};
 use ottla_storage::merge::{MergeError, MergeLease, MergeResult, move_all};
@@ -43,14 +43,16 @@ impl<'a> LocalMerges<'a> {
         let before = access.control.merge_overview().await?.next_object;
         loop {
             let objects = PlanMerge { before, except: self.unreadable.iter().copied().collect() };
-            let assigned =
-                access.control.assign_merge(self.lease.request(objects, mode.clone())).await;
+            let inputs_max = Some(merger.inputs_max());
+            let request = AssignMerge { inputs_max, ..self.lease.request(objects, mode.clone()) };
+            let assigned = access.control.assign_merge(request).await;
             let assigned = assigned.map_err(MergeError::from)?;
             if !assigned.has_more {
                 return Ok(());
             }
             let merging = Box::pin(merger.merge(&assigned, &mut self.lease));
             match progress::reading(&access.metrics, bytes_of_plan(&assigned.plan), merging).await {
+                Ok(_) if assigned.plan.work() != PlannedWork::Merge => {}
                 Ok(merged) => {
                     self.inputs.extend(assigned.plan.inputs.iter().map(|input| input.id));
                     self.total.outputs += merged.outputs;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_config::Config;
 use ottla_env::Random;
 use ottla_format::codec::DecodeError;
-use ottla_format::object::{ObjectHeader, Run, decode_object};
+use ottla_format::object::{ExtentIndex, ObjectHeader, Run, decode_object};
 use ottla_model::{ObjectName, ObjectOrigin};
 use ottla_node::{OptionsError, object_store};
 use ottla_object_io::{
@@ -64,7 +64,8 @@ pub async fn inspect(
         .map_err(|error| InspectError::NotAnObject(object.to_owned(), error))?;
     let decoded = decode_object(&bytes);
     let runs = decoded.as_ref().map_or(&[][..], |(_, runs)| runs);
-    let report = ObjectReport::new(&header, bytes.len(), runs);
+    let index = IndexReport::of(bytes.clone());
+    let report = ObjectReport { index, ..ObjectReport::new(&header, bytes.len(), runs) };
     Ok((report, decoded.err()))
 }
 
@@ -103,6 +104,32 @@ pub struct ObjectReport {
     pub bytes: usize,
     /// Its runs. A damaged object shows none.
     pub runs: Vec<RunReport>,
+    /// The content of an index object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub index: Option<IndexReport>,
+}
+
+/// The content of an index object.
+#[derive(Debug, Serialize)]
+pub struct IndexReport {
+    /// The number of its lists.
+    pub lists: usize,
+    /// The number of their extents.
+    pub extents: usize,
+    /// The names of the objects with these extents.
+    pub objects: Vec<String>,
+}
+
+impl IndexReport {
+    fn of(object: Bytes) -> Option<Self> {
+        let index = ExtentIndex::decode(object).ok()?;
+        let lists = index.lists().ok()?;
+        Some(Self {
+            lists: lists.len(),
+            extents: lists.iter().map(Vec::len).sum(),
+            objects: index.objects.iter().map(|object| object.name.to_string()).collect(),
+        })
+    }
 }
 
 /// The batches of a partition in the object.
@@ -145,6 +172,6 @@ impl ObjectReport {
             producers: run.producers.len(),
         };
         let runs = runs.iter().map(run).collect();
-        Self { cluster: header.cluster.to_string(), written_by, bytes, runs }
+        Self { cluster: header.cluster.to_string(), written_by, bytes, runs, index: None }
     }
 }

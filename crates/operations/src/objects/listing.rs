@@ -1,8 +1,9 @@
 //! Lists, sums and verifies the objects of a cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::{ExtentTotals, KnownObject, ObjectStanding, TopicStorage};
+use ottla_format::state::record_level;
 use ottla_model::ObjectName;
 use ottla_object_io::{ListedObject, keys};
 use serde::Serialize;
@@ -10,6 +11,7 @@ use serde::Serialize;
 use crate::access::{ClusterAccess, ControlAccess, bytes_of_plan, pages};
 use crate::error::OperationError;
 use crate::lost_extents::{begin_verifying, retain_lost};
+use crate::object_extents::find_object_extents;
 use crate::progress;
 
 /// An object in a list.
@@ -20,6 +22,9 @@ pub struct ObjectLine {
     pub object: String,
     /// The number of merges that its records have been through.
     pub level: u8,
+    /// It is an index object, which lists extents of others.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_index: bool,
     /// Its size.
     pub bytes: u64,
     /// The bytes that extents refer to.
@@ -35,7 +40,8 @@ pub struct ObjectLine {
 pub async fn list(access: &ControlAccess) -> Result<Vec<ObjectLine>, OperationError> {
     let line = |object: KnownObject| ObjectLine {
         object: object.name.to_string(),
-        level: object.level,
+        level: record_level(object.level),
+        is_index: object.is_index(),
         bytes: object.size,
         needed_bytes: object.live_bytes,
         extents: object.extents,
@@ -47,7 +53,7 @@ pub async fn list(access: &ControlAccess) -> Result<Vec<ObjectLine>, OperationEr
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LevelLine {
-    /// The level, or `condemned`.
+    /// The level, `index` or `condemned`.
     pub level: String,
     /// The number of objects.
     pub objects: u64,
@@ -72,9 +78,13 @@ impl LevelLine {
 fn levels(objects: &[KnownObject]) -> Vec<LevelLine> {
     let mut lines: Vec<LevelLine> = Vec::new();
     let mut condemned = LevelLine { level: "condemned".to_owned(), ..LevelLine::default() };
+    let mut indexes = LevelLine { level: "index".to_owned(), ..LevelLine::default() };
     for object in objects {
         if object.condemned_at.is_some() {
             condemned.add(object);
+            continue;
+        } else if object.is_index() {
+            indexes.add(object);
             continue;
         }
         let level = usize::from(object.level);
@@ -85,6 +95,7 @@ fn levels(objects: &[KnownObject]) -> Vec<LevelLine> {
             line.add(object);
         }
     }
+    lines.extend((indexes.objects > 0).then_some(indexes));
     lines.push(condemned);
     lines
 }
@@ -222,9 +233,13 @@ pub async fn verify(
     }
     let mut done = Verification { objects: objects.len(), ..Verification::default() };
     let mut damaged = Vec::new();
+    let mut broken = BTreeMap::new();
     begin_verifying(&objects);
     for objects in pages(&objects) {
-        let mut plan = access.extents_in(objects).await?;
+        let objects = objects.iter().map(|object| object.id).collect();
+        let found = find_object_extents(access, &objects).await?;
+        broken.extend(found.broken.into_iter().map(|index| (index.object.id, index.reason)));
+        let mut plan = found.plan;
         done.extents += plan.extents.len();
         let bytes = bytes_of_plan(&plan);
         done.bytes += bytes;
@@ -232,6 +247,7 @@ pub async fn verify(
             progress::reading(&access.metrics, bytes, retain_lost(access, &mut plan)).await?;
         damaged.extend(lost.into_iter().map(|lost| lost.reason));
     }
+    damaged.extend(broken.into_values());
     done.damaged_extents = damaged.len();
     Ok((done, damaged))
 }

@@ -5,7 +5,7 @@ mod listing;
 mod topic_holders;
 mod topic_storage;
 
-pub use inspect::{InspectError, ObjectReport, RunReport, inspect};
+pub use inspect::{IndexReport, InspectError, ObjectReport, RunReport, inspect};
 pub use listing::{
     LevelLine, ObjectLine, OrphanLine, TopicLine, UsageReport, Verification, list, orphans, usage,
     verify,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::{ExtentTotals, KnownObject};
+use ottla_format::state::record_level;
 use ottla_model::{NamespaceName, ObjectId, TopicId};
 use serde::Serialize;
 
@@ -80,10 +81,13 @@ fn levels(objects: &[KnownObject], of_topic: &BTreeMap<ObjectId, ExtentTotals>) 
     let mut levels: BTreeMap<u8, TopicLevel> = BTreeMap::new();
     for object in objects {
         let Some(totals) = of_topic.get(&object.id) else { continue };
-        let dead = u128::from(object.size.saturating_sub(object.live_bytes));
+        // An index object stands for the objects that it pins.
+        let dead =
+            if object.is_index() { 0 } else { object.size.saturating_sub(object.live_bytes) };
+        let dead = u128::from(dead);
         let share = dead * u128::from(totals.bytes) / u128::from(object.live_bytes.max(1));
-        let level = levels.entry(object.level).or_default();
-        level.level = object.level;
+        let level = levels.entry(record_level(object.level)).or_default();
+        level.level = record_level(object.level);
         level.objects += 1;
         level.extents += totals.extents;
         level.live_bytes += totals.bytes;

@@ -126,17 +126,27 @@ pub async fn copy_objects(
 /// The records in objects: a line for each partition and object, as many as `max`.
 pub fn records_in(state: &State, objects: &[NeededObject], max: usize) -> Vec<String> {
     let objects: Vec<ObjectId> = objects.iter().take(max).map(|object| object.id).collect();
-    let plan = state.extents_in(&objects);
+    let plan = state.extents_and_indexes_in(&objects);
     let topics = state.view([]).topics;
     let names: BTreeMap<TopicId, &TopicName> =
         topics.iter().map(|topic| (topic.id, &topic.name)).collect();
     let line = |extent: &ottla_control_api::PlannedExtent| {
         let object = plan.inputs.get(extent.input as usize)?;
         let topic = names.get(&extent.partition.topic)?;
-        Some(format!(
-            "records {} to {} of {topic}-{} in {}",
-            extent.base_offset, extent.last_offset, extent.partition.index, object.name
-        ))
+        let records = format!(
+            "records {} to {} of {topic}-{}",
+            extent.base_offset, extent.last_offset, extent.partition.index
+        );
+        let name = object.name;
+        Some(match (extent.is_indexed(), objects.contains(&object.id)) {
+            (false, _) => format!("{records} in {name}"),
+            (true, true) => {
+                format!("{records} until `ottla fsck --repair` rebuilds their index object {name}")
+            }
+            (true, false) => {
+                format!("perhaps some of the {records}, which the index object {name} lists")
+            }
+        })
     };
     plan.extents.iter().filter_map(line).take(max).collect()
 }

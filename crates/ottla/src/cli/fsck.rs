@@ -3,7 +3,9 @@
 use clap::Args;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_node::object_store;
-use ottla_operations::fsck::{Findings, Repaired, abort_old_uploads, check, repair};
+use ottla_operations::fsck::{
+    Findings, RebuiltIndexes, Repaired, abort_old_uploads, check, check_with, repair,
+};
 use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 
 use crate::cli::examples::Examples;
@@ -70,7 +72,12 @@ async fn check_and_repair(
     args: &CheckArgs,
     settings: BucketSettings,
 ) -> Result<(), Failure> {
-    let (mut findings, damaged) = with_progress(check(access, args.deep)).await?;
+    let (mut findings, mut damaged) = with_progress(check(access, args.deep)).await?;
+    if args.repair && !findings.broken.is_empty() {
+        let rebuilt = rebuild_indexes(access, args, &findings).await?;
+        (findings, damaged) =
+            with_progress(check_with(access, args.deep, &rebuilt.damaged)).await?;
+    }
     findings.settings = settings;
     match args.output {
         OutputFormat::Table => print(&counts_text(&findings))?,
@@ -87,14 +94,7 @@ async fn check_and_repair(
         return Err(failure);
     }
     crate::exit::report(&failure);
-    let lost = findings.lost_records();
-    if lost > 0 && !args.yes {
-        let question = format!(
-            "This permanently skips {lost} records. If their objects can be recovered, for \
-             example from bucket versioning, recover them instead."
-        );
-        confirm(&question, &access.cluster.to_string(), "nothing was changed")?;
-    }
+    confirm_loss(access, args, findings.lost_records())?;
     print(&repair_text(with_progress(repair(access, damaged, &findings.unsound)).await?))?;
     let left = findings.unrepairable();
     if left.is_empty() {
@@ -102,6 +102,34 @@ async fn check_and_repair(
     } else {
         Err(Failure::of_lines(&left).with_kind(FailureKind::Unhealthy))
     }
+}
+
+/// Opens the broken index objects. Only then can the records in their lists be checked.
+async fn rebuild_indexes(
+    access: &ClusterAccess,
+    args: &CheckArgs,
+    findings: &Findings,
+) -> Result<RebuiltIndexes, Failure> {
+    let rebuilt = with_progress(RebuiltIndexes::read(access, &findings.broken)).await?;
+    confirm_loss(access, args, rebuilt.lost_records)?;
+    rebuilt.commit(access).await?;
+    for index in &findings.broken {
+        if args.output == OutputFormat::Table {
+            print(&format!("the lists of the index object {} were rebuilt\n", index.object.name))?;
+        }
+    }
+    Ok(rebuilt)
+}
+
+fn confirm_loss(access: &ClusterAccess, args: &CheckArgs, lost: i64) -> Result<(), Failure> {
+    if lost == 0 || args.yes {
+        return Ok(());
+    }
+    let question = format!(
+        "This permanently skips {lost} records. If their objects can be recovered, for \
+         example from bucket versioning, recover them instead."
+    );
+    confirm(&question, &access.cluster.to_string(), "nothing was changed")
 }
 
 fn counts_text(findings: &Findings) -> String {

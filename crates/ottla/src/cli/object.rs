@@ -119,7 +119,7 @@ async fn list(access: &ControlAccess, output: OutputFormat) -> Result<(), Failur
     let row = |line: &ObjectLine| {
         [
             line.object.clone(),
-            line.level.to_string(),
+            if line.is_index { "index".to_owned() } else { line.level.to_string() },
             human_bytes(line.bytes),
             human_bytes(line.needed_bytes),
             line.extents.to_string(),
@@ -216,6 +216,13 @@ fn inspection_text(report: &ObjectReport) -> String {
         ["written by".to_owned(), report.written_by.clone()],
         ["size".to_owned(), human_bytes(report.bytes as u64)],
     ];
+    if let Some(index) = &report.index {
+        let objects::IndexReport { extents, lists, .. } = index;
+        let objects = index.objects.len();
+        let content =
+            format!("an index object: {lists} lists with {extents} extents in {objects} objects");
+        return format!("{}\n{content}\n", table(&head));
+    }
     let heads =
         ["TOPIC-ID", ">PARTITION", ">POSITION", ">SIZE", ">BATCHES", ">RECORDS", ">PRODUCERS"];
     let mut rows = vec![heads.map(str::to_owned)];

@@ -14,6 +14,7 @@
 //! | `jobs` | grant and release the lease of a background job; change stored jobs and their progress |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents, move inline ones |
+//! | `indexes` | commit and open index objects |
 //! | `mirrors` | append copied records, copy offsets of groups; switch and reverse mirrored topics |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 //! | `growth` | the start of groups in the new partitions of a topic that grows with its load |
@@ -29,6 +30,7 @@ mod documents;
 mod events;
 mod groups;
 mod growth;
+mod indexes;
 mod inline;
 mod jobs;
 mod mirrors;

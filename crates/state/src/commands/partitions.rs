@@ -123,6 +123,7 @@ impl State {
     ) -> Result<MergeOutcome, Fenced> {
         self.check_lease(job, commit.lease)?;
         let is_input = |extent: &ExtentEntry| match extent.object() {
+            Some(_) if extent.is_indexed() => false,
             Some(object) => job != JobId::MOVE && commit.inputs.binary_search(&object).is_ok(),
             None => job == JobId::MOVE,
         };

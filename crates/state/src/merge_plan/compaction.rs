@@ -99,11 +99,20 @@ impl<'a> CompactionSurvey<'a> {
                 break;
             }
             let Some((compaction, own)) = self.examine(id, partition, &settings) else { continue };
+            let own: Vec<_> = own.into_iter().map(|extent| (id, extent)).collect();
+            if let Some(opening) = state.opening_of(&own) {
+                // The survey returns to this partition.
+                self.next = Some(id);
+                if extents.is_empty() {
+                    return Some(opening.into());
+                }
+                break;
+            }
             compactions.insert(id, compaction);
-            bytes += own.iter().map(|extent| extent.length()).sum::<u64>();
+            bytes += own.iter().map(|(_, extent)| extent.length()).sum::<u64>();
             ranges += partition.ranges.aborted_count() + partition.ranges.open().count();
-            inputs.extend(own.iter().filter_map(|extent| extent.object()));
-            extents.extend(own.into_iter().map(|extent| (id, extent)));
+            inputs.extend(own.iter().filter_map(|(_, extent)| extent.object()));
+            extents.extend(own);
         }
         (!extents.is_empty()).then(|| MergeAssignment {
             compactions,
@@ -172,7 +181,8 @@ impl<'a> CompactionSurvey<'a> {
         if !own.iter().all(|extent| is_free(extent) && extent.last_offset() < until) {
             return None;
         }
-        if let Some(last) = cleanable.last().filter(|_| is_due) {
+        let is_open = !own.iter().any(|extent| extent.is_indexed());
+        if let Some(last) = cleanable.last().filter(|_| is_due && is_open) {
             self.paces.assigned(id, last.last_offset().plus(1), self.now);
         }
         let expired_until = expired_until.max(progress.expired_until);

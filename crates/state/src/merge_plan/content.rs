@@ -70,6 +70,20 @@ impl State {
         )
     }
 
+    /// The same, with the indexed extents of all index objects that pin one of these objects.
+    pub fn extents_and_indexes_in(&self, objects: &[ObjectId]) -> MergePlan {
+        let indexes = self.objects.index_objects().pinning(objects).into_values().flatten();
+        self.extents_in(&objects.iter().copied().chain(indexes).collect::<Vec<_>>())
+    }
+
+    /// The plan that opens those of these extents that are in the first index object among them.
+    pub(super) fn opening_of(&self, extents: &[(PartitionId, &ExtentEntry)]) -> Option<MergePlan> {
+        let indexed = extents.iter().filter(|(_, extent)| extent.is_indexed());
+        let index = indexed.clone().filter_map(|(_, extent)| extent.object()).min()?;
+        let own = indexed.filter(|(_, extent)| extent.object() == Some(index));
+        Some(self.plan_of(LEVEL_MAX, &own.copied().collect::<Vec<_>>()))
+    }
+
     /// The plan that merges these extents, which are in objects and in order.
     pub(super) fn plan_of(&self, level: u8, extents: &[(PartitionId, &ExtentEntry)]) -> MergePlan {
         let numbers: BTreeSet<ObjectId> =
@@ -104,7 +118,7 @@ impl State {
                     settings.keys_required && may_rewrite && !is_compaction,
                 ),
                 extent_bytes: if is_large {
-                    long_extent_bytes(&settings)
+                    long_extent_bytes(&settings, LARGE_OBJECT_BYTES)
                 } else {
                     MERGED_EXTENT_BYTES
                 },
@@ -174,7 +188,7 @@ fn bytes_of(extents: &[PlannedExtent]) -> u64 {
 }
 
 /// The length of a topic's segments. `is_dirty`: the records wait for key compaction.
-fn segment_ms(settings: &TopicSettings, is_dirty: bool) -> i64 {
+pub(super) fn segment_ms(settings: &TopicSettings, is_dirty: bool) -> i64 {
     let retention_ms = settings.retention.and_then(|retention| retention.time_ms);
     let shortest = retention_ms.map_or(UNLIMITED_SEGMENT_MS_MIN, |ms| ms / SEGMENTS_MAX);
     let of_lag =
@@ -182,14 +196,15 @@ fn segment_ms(settings: &TopicSettings, is_dirty: bool) -> i64 {
     settings.segment_ms.max(shortest.min(UNLIMITED_SEGMENT_MS_MIN)).min(of_lag.max(1))
 }
 
-fn long_extent_bytes(settings: &TopicSettings) -> u64 {
+/// The length of a topic's long or indexed extents, which is `bytes_max` without `retention.bytes`.
+pub(super) fn long_extent_bytes(settings: &TopicSettings, bytes_max: u64) -> u64 {
     let retained = settings.retention.and_then(|retention| retention.bytes).unwrap_or(u64::MAX);
-    (retained / EXTENTS_PER_RETENTION_MIN).clamp(MERGED_EXTENT_BYTES, LARGE_OBJECT_BYTES)
+    (retained / EXTENTS_PER_RETENTION_MIN).clamp(MERGED_EXTENT_BYTES, bytes_max)
 }
 
 /// Retentions of one class are within a factor of two, or below a day. A topic whose outputs will be merged again has
 /// fewer classes, because each costs a request.
-fn retention_class(settings: &TopicSettings, may_be_last: bool) -> u8 {
+pub(super) fn retention_class(settings: &TopicSettings, may_be_last: bool) -> u8 {
     let days = settings.retention.and_then(|retention| retention.time_ms).map(|ms| ms / DAY_MS);
     match days {
         _ if settings.keys_required => 0,

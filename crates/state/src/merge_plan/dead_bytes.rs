@@ -33,6 +33,13 @@ impl MergePlanner<'_> {
         self.purge(ago(deadline_ms / 4))
     }
 
+    /// Whether a rewrite of this object is due, or would join the next purge.
+    pub(super) fn awaits_rewrite(self, object: &ObjectEntry, deadline_ms: i64) -> bool {
+        let joins_purge =
+            object.dead_since.0 <= self.state.time().0.saturating_sub(deadline_ms / 4);
+        joins_purge || MergeReason::HalfDead.applies_to(object)
+    }
+
     /// A purge of objects that had dead records at this time.
     pub(super) fn purge(self, until: TimestampMs) -> Option<MergePlan> {
         self.rewrite(self.dead_until(until))
@@ -45,10 +52,22 @@ impl MergePlanner<'_> {
         index.dead(TRACKED..=until).chain(untracked).map(|(_, id)| id)
     }
 
-    /// The rewrite of the first free candidate, and of similar ones after it.
+    /// The rewrite of the first free candidate, and of similar ones after it. If that is an index object, or pinned by one,
+    /// the plan opens the index object instead. Older candidates come first, so few index objects are open at a time.
     fn rewrite(self, candidates: impl Iterator<Item = ObjectId>) -> Option<MergePlan> {
-        let mut free = candidates.filter(|id| self.is_free(*id)).take(4 * INPUTS_MAX).peekable();
-        let first = *free.peek()?;
+        let mut free: Vec<ObjectId> =
+            candidates.filter(|id| self.is_free(*id)).take(4 * INPUTS_MAX).collect();
+        let pins = self.state.objects.index_objects().pinning(&free);
+        free.retain(|id| pins.get(id).into_iter().flatten().all(|index| self.is_free(*index)));
+        let index_of = |id: ObjectId| {
+            let own = self.object(id).is_index().then_some(id);
+            own.or_else(|| pins.get(&id)?.first().copied())
+        };
+        let first = *free.first()?;
+        if let Some(index) = index_of(first) {
+            return Some(self.state.extents_in(&[index]));
+        }
+        let free = free.into_iter().filter(|id| index_of(*id).is_none());
         let level = |id| self.object(id).level.clamp(1, LEVEL_MAX);
         let similar = free
             .filter(|id| level(*id) == level(first) && id.0.abs_diff(first.0) <= NUMBERS_APART_MAX);

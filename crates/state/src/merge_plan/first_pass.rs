@@ -1,18 +1,21 @@
 //! The pass over brokers' objects. Its size decides how many merges follow.
 //!
 //! A pass that has a full extent of each active partition finishes its records at once. So a pass waits for further objects
-//! while enough of them are only too young for a merge. It counts on half of those, so it waits half of `merge.age` at most, and not at all when the
-//! producers have stopped.
+//! while they arrive fast enough. Those that are too young for a merge show the pace. It waits four times `merge.age` at
+//! most, and not at all when the producers have stopped.
 
 use ottla_control_api::{MergeCursor, PlanMerge};
 use ottla_format::state::ExtentEntry;
 use ottla_model::ObjectId;
 
 use super::goal::ExtentGoal;
-use super::{BYTES_MAX, EXTENTS_MAX, FIRST_PARTITION, INPUTS_MAX, INPUTS_MIN, MergePlanner};
+use super::{BYTES_MAX, EXTENTS_MAX, FIRST_PARTITION, INPUTS_MIN, MergePlanner, PASS_INPUTS_MAX};
 
 /// The most extents of a pass. Each of its ranges costs requests for all of its objects.
-const PASS_EXTENTS_MAX: usize = 10 * EXTENTS_MAX;
+const PASS_EXTENTS_MAX: usize = 20 * EXTENTS_MAX;
+
+/// The longest wait for further objects, in multiples of `merge.age`.
+const AGES_WAITED_MAX: usize = 4;
 
 impl MergePlanner<'_> {
     /// The beginning of a pass, if one is due.
@@ -27,10 +30,12 @@ impl MergePlanner<'_> {
         let later = MergePlanner { request: &without_age, ..self };
         let coming = || unmerged(without_age.before).filter(|id| later.is_free(*id));
         let young = coming().rev().take_while(|id| *id >= self.request.before);
-        let young = young.take(2 * INPUTS_MAX).count();
-        let present = old().filter(|id| self.is_free(*id)).take(INPUTS_MAX).count();
-        // The objects that the pass can have after its wait.
-        let coming = coming().take(self.inputs_max.min(present.max(young / 2)));
+        let young = young.take(PASS_INPUTS_MAX).count();
+        let present = old().filter(|id| self.is_free(*id)).take(PASS_INPUTS_MAX).count();
+        // The objects that the pass can have after its wait. Later ones are expected to be like the known ones.
+        let count = self.inputs_max.min(present.max(AGES_WAITED_MAX * young));
+        let known: Vec<ObjectId> = coming().take(count).collect();
+        let coming = known.iter().copied().cycle().take(count);
         let partitions = self.partitions_written_since(usual[0]);
         let wanted = goal.first_pass_bytes(partitions, self.bytes_that_fit(coming));
         let (objects, _) = self.fitting(old(), PASS_EXTENTS_MAX, wanted.max(BYTES_MAX));

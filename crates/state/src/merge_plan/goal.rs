@@ -7,13 +7,14 @@
 //! | less than four | long extents | long extents |
 //! | more | one or two extents in a large object | one extent in a large object |
 //!
-//! The second row spares a growing cluster the rewrite of all that it has when it reaches the third.
+//! The second row spares a growing cluster the rewrite of all that it has when it reaches the third. A cluster with
+//! [index objects](super::indexes) never leaves the second row, and writes large objects as soon as their extents are full.
 
 use ottla_control_api::{LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES};
 
 use super::{DEPTH_MAX, INPUTS_MIN};
 use crate::State;
-use crate::semantics::REWRITES_FROM;
+use crate::semantics::{INDEX_OBJECTS_FROM, REWRITES_FROM};
 use crate::tables::object_index::{FULL_EXTENT_BYTES, LEVEL_MAX, LONG_EXTENT_BYTES, MergeReason};
 
 /// The goal of a cluster's merges.
@@ -23,6 +24,10 @@ pub(super) struct ExtentGoal {
     pub reason: MergeReason,
     /// The lengths that finish an object, the longest first.
     lengths: &'static [u64],
+    /// A merge with so many bytes of each partition writes large objects.
+    large_run_bytes: u64,
+    /// So does any merge into a level above 2.
+    is_large_cluster: bool,
 }
 
 /// The conditions on which a merge of merged objects is due.
@@ -44,22 +49,33 @@ impl ExtentGoal {
         let large_from = state.merge_configs().large_from_bytes;
         let stored = state.objects.index().bytes;
         if state.feature_level() < REWRITES_FROM || stored < large_from / 16 {
-            Self { reason: MergeReason::Unfinished, lengths: &[FULL_EXTENT_BYTES] }
+            return Self {
+                reason: MergeReason::Unfinished,
+                lengths: &[FULL_EXTENT_BYTES],
+                large_run_bytes: u64::MAX,
+                is_large_cluster: false,
+            };
+        }
+        let growing = Self {
+            reason: MergeReason::Unfinished,
+            lengths: &[LONG_EXTENT_BYTES, FULL_EXTENT_BYTES],
+            large_run_bytes: LONG_EXTENT_BYTES,
+            is_large_cluster: stored >= large_from,
+        };
+        if state.feature_level() >= INDEX_OBJECTS_FROM {
+            Self { large_run_bytes: FULL_EXTENT_BYTES, ..growing }
         } else if stored < large_from {
-            let lengths = &[LONG_EXTENT_BYTES, FULL_EXTENT_BYTES];
-            Self { reason: MergeReason::Unfinished, lengths }
+            growing
         } else if stored / 4 < large_from {
-            Self { reason: MergeReason::NotLong, lengths: &[LONG_EXTENT_BYTES] }
+            Self { reason: MergeReason::NotLong, lengths: &[LONG_EXTENT_BYTES], ..growing }
         } else {
-            Self { reason: MergeReason::NotLarge, lengths: &[LARGE_OBJECT_BYTES / 2] }
+            Self { reason: MergeReason::NotLarge, lengths: &[LARGE_OBJECT_BYTES / 2], ..growing }
         }
     }
 
     /// Whether a merge into this level writes large objects. It has `run_bytes` of each partition on average.
     pub fn is_large(self, level: u8, run_bytes: u64) -> bool {
-        let aims_at_long = self.lengths[0] >= LONG_EXTENT_BYTES;
-        let needs_long = self.reason != MergeReason::Unfinished;
-        (aims_at_long && run_bytes >= LONG_EXTENT_BYTES) || (needs_long && level > 2)
+        run_bytes >= self.large_run_bytes || (self.is_large_cluster && level > 2)
     }
 
     /// The bytes of a first pass over so many partitions that leaves the fewest further merges. 0: none up to `bytes_max`

@@ -79,7 +79,13 @@ impl<'a> LevelPlanner<'a> {
                 && self.goal.reason.applies_to(object)
                 && self.planner.is_allowed(id)
         };
-        MergeRange::collect(self.planner, from, oldest..=newest, is_input)
+        let inputs_max = if self.level == 0 { self.planner.inputs_max } else { INPUTS_MIN };
+        MergeRange::collect(
+            MergePlanner { inputs_max, ..self.planner },
+            from,
+            oldest..=newest,
+            is_input,
+        )
     }
 
     fn candidates(&self) -> impl DoubleEndedIterator<Item = ObjectId> {

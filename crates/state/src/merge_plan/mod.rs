@@ -18,8 +18,8 @@
 //! over 100,000 partitions writes a hundred, which have nothing to join. So a *survey* examines one range in each step,
 //! until it finds one whose merge is due.
 //!
-//! A cluster that stores much merges further, into *large* objects with long extents. That can cost further writes
-//! of each byte, so a small cluster does without.
+//! A cluster that stores much writes *large* objects, and moves the extents of finished objects into index objects. Below
+//! feature level 16 it merges them further instead, into long extents.
 //!
 //! | Module | Decides |
 //! | --- | --- |
@@ -30,6 +30,7 @@
 //! | `expiring` | the records that are not worth a merge |
 //! | `dead_bytes` | the objects that are rewritten without their dead records |
 //! | `transitions` | the records that move to a cheaper storage class |
+//! | `indexes` | the extents that move into index objects, and the index objects that pin too much |
 //! | `content` | everything that a compactor needs to know about the chosen extents |
 //!
 //! Without new data the plan is empty after a few passes: see the tests.
@@ -42,6 +43,7 @@ mod dead_bytes;
 mod expiring;
 mod first_pass;
 mod goal;
+mod indexes;
 mod levels;
 mod pace;
 mod range;
@@ -63,6 +65,9 @@ pub const INPUTS_MIN: usize = 32;
 
 /// The most objects of a merge: bounds the buffers of the process that reads them.
 pub const INPUTS_MAX: usize = 1_024;
+
+/// The same for a pass over brokers' objects, if the compactor has the memory.
+pub const PASS_INPUTS_MAX: usize = 4 * INPUTS_MAX;
 
 /// A pass over brokers' objects ends with the one that reaches this many bytes, at [`INPUTS_MIN`] at least. It has more
 /// if that saves a later merge.
@@ -157,7 +162,7 @@ impl<'a> MergePlanner<'a> {
         bytes_max: u64,
     ) -> (Vec<ObjectId>, usize) {
         let (mut objects, mut extents, mut bytes) = (Vec::new(), 0, 0);
-        for id in candidates.filter(|id| self.is_free(*id)).take(INPUTS_MAX) {
+        for id in candidates.filter(|id| self.is_free(*id)).take(INPUTS_MAX.max(self.inputs_max)) {
             let object = self.object(id);
             let with_it = extents + object.references as usize;
             let has_enough = objects.len() >= INPUTS_MIN && bytes >= bytes_max;

@@ -8,7 +8,7 @@ use ottla_format::state::ExtentEntry;
 use ottla_model::{ObjectId, PartitionId};
 
 use super::goal::ExtentGoal;
-use super::{INPUTS_MAX, INPUTS_MIN, MergePlanner};
+use super::{INPUTS_MAX, INPUTS_MIN, MergePlanner, PASS_INPUTS_MAX};
 
 /// A range with this many bytes and [`INPUTS_MIN`] objects gets no further partition, and with twice as many no further
 /// object. Lower levels wait for its merge.
@@ -16,6 +16,9 @@ const RANGE_BYTES_MAX: u64 = 2 << 30;
 
 /// A range ends after the partition in which it has looked up the objects of this many extents.
 pub(super) const LOOK_UPS_MAX: usize = 4_000_000;
+
+/// A compactor can read this many times the objects that it asks for, in smaller windows. The pass may be that of a larger one.
+const INPUTS_STRETCH: usize = 8;
 
 /// Objects are small when this many of them fit into one output.
 const SMALL_INPUTS_PER_OUTPUT: usize = 16;
@@ -32,17 +35,20 @@ pub(super) struct MergeRange<'a> {
     inputs: BTreeSet<ObjectId>,
     partitions: u64,
     bytes: u64,
+    inputs_max: usize,
 }
 
 impl<'a> MergeRange<'a> {
     /// Collects the extents of the inputs among these objects, from a partition on.
     pub fn collect(
-        MergePlanner { state, claims, expiring, extents_max, .. }: MergePlanner<'a>,
+        MergePlanner { state, claims, expiring, extents_max, inputs_max, .. }: MergePlanner<'a>,
         from: PartitionId,
         objects: RangeInclusive<ObjectId>,
         is_input: impl Fn(ObjectId) -> bool,
     ) -> Self {
-        let (mut range, mut look_ups) = (Self::default(), 0);
+        let inputs_max = (INPUTS_STRETCH * inputs_max).clamp(INPUTS_MAX, PASS_INPUTS_MAX);
+        let mut range = Self { inputs_max, ..Self::default() };
+        let mut look_ups = 0;
         let partitions = state.topics.from(from.topic).flat_map(|topic| topic.partitions());
         for (id, partition) in partitions.skip_while(|(id, _)| *id < from) {
             let is_full = range.bytes >= RANGE_BYTES_MAX && range.inputs.len() >= INPUTS_MIN;
@@ -86,7 +92,8 @@ impl<'a> MergeRange<'a> {
     ) -> bool {
         let mut own = BTreeSet::new();
         let have_fitted = extents.all(|(object, extent)| {
-            let inputs_max = if self.bytes < 2 * RANGE_BYTES_MAX { INPUTS_MAX } else { INPUTS_MIN };
+            let inputs_max =
+                if self.bytes < 2 * RANGE_BYTES_MAX { self.inputs_max } else { INPUTS_MIN };
             let fits = self.extents.len() < extents_max
                 && (self.inputs.len() < inputs_max || self.inputs.contains(&object));
             if fits {

@@ -4,7 +4,7 @@
 //! [`JobId::MERGE`] asks in every interval. *Assistants* get work only while another merge is in progress: a quiet
 //! cluster has one lease, and its passes stay as large as they can be.
 //!
-//! Key compaction, transitions, merges and purges take turns, so none starves the others.
+//! Key compaction, transitions, merges, purges and index objects take turns, so none starves the others.
 
 use ottla_control_api::topic_configs::POLICIES_FROM;
 use ottla_control_api::{
@@ -16,12 +16,13 @@ use ottla_model::{JobId, LeaseEpoch, PartitionId, TimestampMs};
 use super::claims::MergeClaims;
 use super::compaction::CompactionSurvey;
 use super::expiring::ExpiringRecords;
+use super::indexes::IndexSurvey;
 use super::pace::CompactionPaces;
 use super::transitions::TransitionSurvey;
-use super::{FIRST_PARTITION, MergePlanner};
+use super::{FIRST_PARTITION, INPUTS_MIN, MergePlanner, PASS_INPUTS_MAX};
 use crate::State;
 use crate::ages::ClockObservations;
-use crate::semantics::REWRITES_FROM;
+use crate::semantics::{INDEX_OBJECTS_FROM, REWRITES_FROM};
 
 /// The least pause between two surveys of the compacted topics.
 const SURVEY_PAUSE_MS: i64 = 400;
@@ -35,11 +36,17 @@ enum MergeKind {
     Transition,
     Levels,
     Purge,
+    Index,
 }
 
 /// Key compaction and transitions are first, because they save the merge of their extents.
-const TURNS: [MergeKind; 4] =
-    [MergeKind::Compaction, MergeKind::Transition, MergeKind::Levels, MergeKind::Purge];
+const TURNS: [MergeKind; 5] = [
+    MergeKind::Compaction,
+    MergeKind::Transition,
+    MergeKind::Levels,
+    MergeKind::Purge,
+    MergeKind::Index,
+];
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -48,6 +55,7 @@ pub struct MergeScheduler {
     claims: MergeClaims,
     paces: CompactionPaces,
     transitions: TransitionSurvey,
+    indexes: IndexSurvey,
     /// The position in [`TURNS`].
     turn: usize,
     /// The last lease of the merge that asked, and whether it works in the background.
@@ -97,6 +105,7 @@ impl MergeScheduler {
             if std::mem::replace(&mut self.holder, holder) != holder {
                 (self.turn, self.survey) = (0, Some(FIRST_PARTITION));
                 self.transitions.restart();
+                self.indexes.restart();
             }
         }
         let is_wanted = request.job == JobId::MERGE || self.needs_assistants(state);
@@ -137,7 +146,7 @@ impl MergeScheduler {
         match (kind, &request.mode) {
             (MergeKind::Levels, Background | Now) => {
                 let expiring = (request.mode == Background).then(|| ExpiringRecords::of(state));
-                let inputs_max = request.inputs_max.unwrap_or(0).max(planner.inputs_max);
+                let inputs_max = request.inputs_max.unwrap_or(0).clamp(INPUTS_MIN, PASS_INPUTS_MAX);
                 let planner = MergePlanner { expiring: expiring.as_ref(), inputs_max, ..planner };
                 let plan = planner.merge(&mut self.cursors);
                 (
@@ -151,6 +160,11 @@ impl MergeScheduler {
             {
                 let plan = self.transitions.plan(planner, mode, (clocks, now));
                 (plan.map(assigned), self.transitions.continues())
+            }
+            (MergeKind::Index, Background | Now)
+                if state.feature_level() >= INDEX_OBJECTS_FROM && request.inputs_max.is_some() =>
+            {
+                (self.indexes.plan(planner, clocks, now), self.indexes.continues())
             }
             (MergeKind::Purge, Background | Now) => (planner.due_purge().map(assigned), false),
             (MergeKind::Purge, Purge(until)) => (planner.purge(*until).map(assigned), false),

@@ -4,6 +4,8 @@
 //! Its outputs have the [level](StorageClass::level) of their class. No pass and no half-dead rewrite reaches that level.
 //! Only a purge does, and retention causes none while the store still bills the object.
 //!
+//! Due extents that an index object lists are opened first, one index object at a time.
+//!
 //! An extent is *due* from the topic's age on, and until retention leaves it less than the class bills. Outputs are final,
 //! so due extents wait for others:
 //!
@@ -19,7 +21,7 @@ use ottla_control_api::topic_configs::{StoragePolicy, TopicDefaults};
 use ottla_control_api::{
     MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS, MergeMode, MergePlan,
 };
-use ottla_format::state::ExtentEntry;
+use ottla_format::state::{ExtentEntry, record_level};
 use ottla_model::{
     ExtentFlags, ObjectId, Offset, PartitionId, PartitionIndex, StorageClass, TimestampMs, TopicId,
 };
@@ -121,10 +123,12 @@ impl TransitionSurvey {
             let due = terms.due_extents(notes, &mut self.visited);
             let is_forced = *mode == MergeMode::Now;
             let Some(attempt) = due.attempt(notes.attempt, now, is_forced) else { continue };
-            notes.attempt = Some(attempt);
             self.from = Some(TopicId(id.0.saturating_add(1)));
             self.has_planned = true;
-            return Some(state.plan_of(terms.level, &due.extents));
+            return state.opening_of(&due.extents).or_else(|| {
+                notes.attempt = Some(attempt);
+                Some(state.plan_of(terms.level, &due.extents))
+            });
         }
         let pause_ms = (std::mem::take(&mut self.visited) / SURVEYED_PER_MS) as i64;
         self.next_survey = TimestampMs(now.0.saturating_add(SURVEY_PAUSE_MS + pause_ms));
@@ -134,7 +138,7 @@ impl TransitionSurvey {
 }
 
 /// The rules of one topic at one time.
-struct TransitionTerms<'a> {
+pub(super) struct TransitionTerms<'a> {
     planner: MergePlanner<'a>,
     topic: &'a Topic,
     level: u8,
@@ -164,7 +168,7 @@ struct DueTotals {
 }
 
 impl<'a> TransitionTerms<'a> {
-    fn of(
+    pub fn of(
         planner: MergePlanner<'a>,
         topic: &'a Topic,
         defaults: &TopicDefaults,
@@ -243,7 +247,8 @@ impl<'a> TransitionTerms<'a> {
         let claimed = self.planner.claims.of(id);
         // The next trim is likely to reach this object too, and the purge would then delete its successor early.
         let first = partition.extents().iter().next();
-        let trimmed = first.filter(|_| partition.log_start > Offset::ZERO);
+        let trimmed =
+            first.filter(|first| partition.log_start > Offset::ZERO && !first.is_indexed());
         let trimmed = trimmed.and_then(ExtentEntry::object);
         let ripe = partition.extents().from_offset(from).take_while(|extent| self.is_ripe(extent));
         ripe.filter_map(move |extent| {
@@ -257,6 +262,11 @@ impl<'a> TransitionTerms<'a> {
         .take(DUE_PER_PARTITION_MAX)
     }
 
+    /// Whether an extent is due, or will be when no trim threatens its object.
+    pub fn awaits(&self, extent: &ExtentEntry) -> bool {
+        self.is_ripe(extent) && !self.is_settled(extent)
+    }
+
     /// Whether an extent has the topic's age, in an object that consumers at the end have left behind.
     fn is_ripe(&self, extent: &ExtentEntry) -> bool {
         let is_old =
@@ -267,7 +277,8 @@ impl<'a> TransitionTerms<'a> {
     /// Whether an extent has moved, or never will. Records without a timestamp have no age.
     fn is_settled(&self, extent: &ExtentEntry) -> bool {
         let has_moved = |object| {
-            StorageClass::of_level(self.planner.object(object).level) != StorageClass::Standard
+            let level = record_level(self.planner.object(object).level);
+            StorageClass::of_level(level) != StorageClass::Standard
         };
         extent.max_timestamp == TimestampMs::NONE
             || is_until(extent, self.lasting_from)

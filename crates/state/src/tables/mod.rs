@@ -14,6 +14,8 @@ pub mod entity_configs;
 pub mod expiry_delays;
 pub mod extents;
 pub mod groups;
+pub mod index_objects;
+pub(crate) mod indexed_extents;
 pub mod jobs;
 pub mod leader_moves;
 pub mod leases;

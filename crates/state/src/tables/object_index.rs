@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use imbl::{OrdMap, OrdSet};
 use ottla_control_api::ObjectTotals;
 use ottla_control_api::{LARGE_OBJECT_BYTES, MERGED_OBJECT_BYTES};
-use ottla_format::state::{ObjectEntry, ObjectStatus};
+use ottla_format::state::{ObjectEntry, ObjectStatus, record_level};
 use ottla_model::{ObjectId, ObjectName, ObjectOrigin, StorageClass, TimestampMs};
 
 /// Objects of this level are finished. Their records were written five times.
@@ -18,6 +18,7 @@ const REPORTED_LEVELS: usize = LEVEL_MAX as usize + StorageClass::ALL.len();
 
 /// The level under which totals count an object.
 pub(crate) fn reported_level(level: u8) -> usize {
+    let level = record_level(level);
     StorageClass::of_level(level).level().unwrap_or(level.min(LEVEL_MAX)).into()
 }
 
@@ -61,7 +62,7 @@ impl MergeReason {
             }
             Self::HalfDead => size >= DEAD_BYTES_MIN && live_bytes < size / 2,
         };
-        applies && status == ObjectStatus::Live
+        applies && status == ObjectStatus::Live && !object.is_index()
     }
 }
 

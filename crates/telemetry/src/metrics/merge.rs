@@ -10,6 +10,8 @@ group! {
         objects: CounterVec<1> = "ottla_merge_objects_total", labels ["direction"];
         /// Record bytes written by merges.
         bytes: Counter = "ottla_merge_bytes_total";
+        /// Index objects, by action: written, opened. They keep the extents of finished objects out of the controllers' memory.
+        index_objects: CounterVec<1> = "ottla_merge_index_objects_total", labels ["action"];
         /// Merges that failed before completion. A later merge retries the rest.
         failures: Counter = "ottla_merge_failures_total";
         /// Objects that this compactor could not read, and skips for up to four hours. Its log names them.
@@ -20,7 +22,7 @@ group! {
         opaque_batches: Counter = "ottla_merge_opaque_batches_total";
         /// Record bytes that wait for their first merge. Only the leader reports it.
         backlog_bytes: Gauge = "ottla_merge_backlog_bytes";
-        /// Time since these records were enough for a merge. Up to one and a half times the sum of `merge.age` and
+        /// Time since these records were enough for a merge. Up to five times the sum of `merge.age` and
         /// `merge.interval` is normal.
         /// Only the leader reports it.
         backlog_seconds: Gauge = "ottla_merge_backlog_seconds";

@@ -28,6 +28,10 @@ impl MergeControl for SameMerge {
         Ok(self.plan_merge(request.objects).await?.into())
     }
 
+    async fn open_index(&self, _: ottla_format::command::OpenIndex) -> Result<(), OpError<Fenced>> {
+        unreachable!("no plan has an indexed extent")
+    }
+
     async fn finish_merge(&self, _: FinishMerge) -> Result<(), OpError<Fenced>> {
         Ok(())
     }

@@ -4,6 +4,7 @@ mod aborted;
 mod damage;
 mod extents;
 mod fetching;
+mod index_objects;
 mod locating;
 mod merged_requests;
 mod offsets;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_control_api::{
-    ControlPlane, FindExtents, MergeConfigs, MergeControl, MergeMode, PlanMerge, Query,
-    QueryResult, TimestampQuery,
+    AssignMerge, ControlPlane, FindExtents, MergeConfigs, MergeControl, MergeMode, PlanMerge,
+    Query, QueryResult, TimestampQuery,
 };
 use ottla_env::Random;
 use ottla_format::command::*;
@@ -21,12 +21,12 @@ use crate::merge::{MergeLease, MergeParts, Merger};
 
 const HOUR_MS: i64 = 3_600_000;
 
-struct Compactor {
-    world: World,
+pub(super) struct Compactor {
+    pub world: World,
     merger: Merger,
     lease: MergeLease,
     seq: u64,
-    histories: [KeyHistory; 2],
+    pub histories: [KeyHistory; 2],
 }
 
 fn merger(world: &World, random: Random) -> Merger {
@@ -41,7 +41,7 @@ fn merger(world: &World, random: Random) -> Merger {
 }
 
 impl Compactor {
-    async fn new() -> Self {
+    pub async fn new() -> Self {
         let (world, random) = (World::new().await, Random::seeded(1));
         let register =
             RegisterBroker { broker: BrokerId(1), nonce: ProcessNonce(1), profile: Arc::default() };
@@ -57,7 +57,7 @@ impl Compactor {
     }
 
     /// Commits an object with one batch.
-    async fn write(&mut self, index: i32, records: Vec<KeyedRecord>) {
+    pub async fn write(&mut self, index: i32, records: Vec<KeyedRecord>) {
         let (author, seq, bytes) =
             (self.lease.author, ObjectSeq(self.seq), keyed::encode(&records));
         self.seq += 1;
@@ -95,22 +95,19 @@ impl Compactor {
         history.sent(records, Some(history.end()));
     }
 
-    fn trim(&mut self, index: i32, log_start: i64) {
+    pub fn trim(&mut self, index: i32, log_start: i64) {
         let trim = PartitionTrim { partition: partition(index), log_start: Offset(log_start) };
         self.world.control.apply(CommandBody::TrimPartitions(vec![trim])).unwrap();
         self.histories[index as usize].acknowledged.retain(|offset, _| *offset >= log_start);
     }
 
     /// Runs up to this many merges.
-    async fn run(&mut self, mode: MergeMode, merges: u64) {
+    pub async fn run(&mut self, mode: MergeMode, merges: u64) {
         self.world.control.pass_time(1_000);
         for _ in 0..merges {
-            let assigned = self
-                .world
-                .control
-                .assign_merge(self.lease.request(PlanMerge::ALL, mode.clone()))
-                .await
-                .unwrap();
+            let request = self.lease.request(PlanMerge::ALL, mode.clone());
+            let request = AssignMerge { inputs_max: Some(self.merger.inputs_max()), ..request };
+            let assigned = self.world.control.assign_merge(request).await.unwrap();
             if !assigned.has_more {
                 return;
             }
@@ -119,11 +116,11 @@ impl Compactor {
         assert!(merges < 100, "merges without an end");
     }
 
-    async fn compact(&mut self) {
+    pub async fn compact(&mut self) {
         self.run(MergeMode::Compact(vec![TopicId(1)]), 1_000).await;
     }
 
-    async fn fetch(
+    pub async fn fetch(
         &self,
         index: i32,
         position: &mut i64,
@@ -137,7 +134,7 @@ impl Compactor {
         keyed::decode(&fetched.records.pieces.concat(), position)
     }
 
-    async fn read(&self, index: i32, max_bytes: usize) -> Vec<(i64, KeyedRecord)> {
+    pub async fn read(&self, index: i32, max_bytes: usize) -> Vec<(i64, KeyedRecord)> {
         let (history, mut found) = (&self.histories[index as usize], Vec::new());
         let mut position = history.acknowledged.keys().next().copied().unwrap_or(0);
         assert_eq!(self.world.reader.bounds(partition(index)).await.unwrap().log_start.0, position);
@@ -147,7 +144,7 @@ impl Compactor {
         found
     }
 
-    async fn extents(&self) -> Vec<Arc<ottla_control_api::view::Extent>> {
+    pub async fn extents(&self) -> Vec<Arc<ottla_control_api::view::Extent>> {
         let find = FindExtents { partition: partition(0), from: Offset(0), max_bytes: u64::MAX };
         let Ok(QueryResult::Extents(page)) =
             self.world.control.query(Query::FindExtents(find)).await
@@ -158,7 +155,7 @@ impl Compactor {
     }
 }
 
-fn record(time: i64, key: i64, value: Option<String>) -> KeyedRecord {
+pub(super) fn record(time: i64, key: i64, value: Option<String>) -> KeyedRecord {
     KeyedRecord { time, key: Some(key.to_string()), value, headers: vec![] }
 }
 

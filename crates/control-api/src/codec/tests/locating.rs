@@ -1,4 +1,4 @@
-//! Samples of the query for the extents of several partitions.
+//! Samples of the query for the extents of several partitions, and of those about index objects.
 
 use super::*;
 use crate::view::ObjectRange;
@@ -8,6 +8,13 @@ pub(super) fn queries() -> [Query; 2] {
     let find = FindExtents { partition: PARTITION, from: Offset(7), max_bytes: 1 << 20 };
     [None, Some(AppliedIndex(300))]
         .map(|applied| Query::LocateExtents(LocateExtents { applied, finds: vec![find; 2] }))
+}
+
+pub(super) fn index_queries() -> [Query; 2] {
+    [
+        Query::ExtentsAndIndexesIn(vec![ObjectId(300), ObjectId(7)]),
+        Query::PinnedObjects(ObjectId(300)),
+    ]
 }
 
 /// Two pages with extents of the same object, an unknown partition, and a page that was not filled.

@@ -105,8 +105,23 @@ fn samples() -> Vec<Command> {
             SecurityEntry::EscapedNames,
         )])]),
         following_samples(),
+        index_samples(),
     ]
     .concat()
+}
+
+fn index_samples() -> Vec<Command> {
+    let CommandBody::CommitOutput(mut commit) = rewrite_samples().remove(0).body else { panic!() };
+    commit.output.level = crate::state::index_level(1);
+    commit.output.extents[0].flags = ExtentFlags::FINAL_HEADERS.with(ExtentFlags::INDEXED);
+    let partition = commit.output.extents[0].partition;
+    let open = OpenIndex {
+        job: commit.job,
+        lease: commit.output.lease,
+        index: ObjectId(1_000),
+        lists: vec![OpenedList { partition, extents: crate::object::sample_list(300) }],
+    };
+    timed(vec![CommandBody::CommitIndex(commit), CommandBody::OpenIndex(open)])
 }
 
 /// The commands with a window, each behind two unfinished ones.

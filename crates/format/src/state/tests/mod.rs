@@ -353,6 +353,7 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(rewrite_samples());
     samples.extend(share::samples());
     samples.extend(share::window_samples());
+    samples.extend(index_samples());
     samples.push(job_sample());
     samples.push(document_sample());
     let long = vec![extent(7), inline(8, EXTENT_INLINE_BYTES_MAX + 1)];
@@ -428,6 +429,22 @@ fn transaction_samples() -> Vec<StateRecord> {
             partition,
             Offset(299),
             AbortedRangeEntry { producer, first: Offset(200), later_from: Offset(250) },
+        ),
+    ]
+}
+
+fn index_samples() -> [StateRecord; 2] {
+    let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(3) };
+    let listed = crate::object::sample_list(300)[0].entry();
+    let indexed =
+        ExtentEntry { flags: listed.flags.with(ottla_model::ExtentFlags::INDEXED), ..listed };
+    let pinned =
+        [7, 900].map(|id| PinnedObject { object: ottla_model::ObjectId(id), bytes: 2_000_000 });
+    [
+        StateRecord::Extents(partition, Offset(300), vec![indexed]),
+        StateRecord::IndexObject(
+            1_000,
+            IndexObjectEntry { indexed_bytes: 2_000_000, pinned: pinned.into() },
         ),
     ]
 }

@@ -9,34 +9,37 @@ use crate::prices;
 /// The time that `sweep.share_percent` may add to the wait of a condemned object without a finding, in seconds.
 const SWEEP_SLACK: u64 = 3_600;
 
+/// The first merge can wait for five times its usual delay, if that saves a second one.
+const USUAL_DELAYS_MAX: u64 = 6;
+
 pub(super) fn merges(seen: &Observation, options: &ObserverOptions) -> Option<Finding> {
     let usual = seen.activities.values().map(|one| one.merge_delay).max()?;
     let (waited, unmerged) = (seen.objects.unmerged_ms / 1_000, seen.objects.levels.first()?);
-    (waited > usual.saturating_mul(2).saturating_add(4 * options.interval.as_secs().max(1))).then(
-        || {
-            let message = format!("merges are behind: objects have waited for {waited} s");
-            let evidence = [
-                format!(
-                    "{} objects with {} wait for their first merge",
-                    unmerged.objects,
-                    human_bytes(unmerged.live_bytes)
-                ),
-                match usual {
-                    0 => {
-                        "no compactor answers, or its merge.age and merge.interval are 0".to_owned()
-                    }
-                    _ => format!("merge.age and merge.interval explain {usual} s"),
-                },
-            ];
-            Finding::new(
-                "merges_behind",
-                None,
-                message,
-                "run the pending merges now, and add compactors",
-            )
-            .with_evidence(evidence)
-        },
-    )
+    (waited
+        > usual
+            .saturating_mul(USUAL_DELAYS_MAX)
+            .saturating_add(4 * options.interval.as_secs().max(1)))
+    .then(|| {
+        let message = format!("merges are behind: objects have waited for {waited} s");
+        let evidence = [
+            format!(
+                "{} objects with {} wait for their first merge",
+                unmerged.objects,
+                human_bytes(unmerged.live_bytes)
+            ),
+            match usual {
+                0 => "no compactor answers, or its merge.age and merge.interval are 0".to_owned(),
+                _ => format!("merge.age and merge.interval explain {usual} s"),
+            },
+        ];
+        Finding::new(
+            "merges_behind",
+            None,
+            message,
+            "run the pending merges now, and add compactors",
+        )
+        .with_evidence(evidence)
+    })
 }
 
 pub(super) fn deletions(seen: &Observation) -> Option<Finding> {

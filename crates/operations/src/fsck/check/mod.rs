@@ -18,7 +18,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::{KnownObject, MergePlan, ObjectStanding, PlannedExtent};
-use ottla_model::{ClusterId, ObjectName, Offset, PartitionId, TopicId, TopicName};
+use ottla_model::{ClusterId, ObjectId, ObjectName, Offset, PartitionId, TopicId, TopicName};
 use ottla_object_io::{ClaimError, ListedObject, bucket_owner, keys};
 use ottla_storage::merge::{DamagedExtent, SalvagedPart};
 use serde::Serialize;
@@ -29,6 +29,7 @@ use crate::access::ClusterAccess;
 use crate::bucket_settings::BucketSettings;
 use crate::error::OperationError;
 use crate::lost_extents::{LostExtents, find_lost_extents};
+use crate::object_extents::BrokenIndex;
 use crate::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
 use crate::progress::{self, StepUnit};
 
@@ -43,6 +44,18 @@ pub async fn check(
     access: &ClusterAccess,
     deep: bool,
 ) -> Result<(Findings, Vec<MergePlan>), OperationError> {
+    check_with(access, deep, &BTreeSet::new()).await
+}
+
+/// The same, and reads the records in these objects in any case.
+///
+/// # Errors
+/// When the control plane or the store does not answer.
+pub async fn check_with(
+    access: &ClusterAccess,
+    deep: bool,
+    doubted: &BTreeSet<ObjectId>,
+) -> Result<(Findings, Vec<MergePlan>), OperationError> {
     let listed = access.list().await?;
     let known = access.objects().await?;
     let listing = Listing::new(access.cluster, &listed, &known);
@@ -52,10 +65,14 @@ pub async fn check(
     let suspects: Vec<KnownObject> = known
         .into_iter()
         .filter(|object| object.extents > 0)
-        .filter(|object| deep || listing.sizes.get(&object.name) != Some(&object.size))
+        .filter(|object| {
+            let is_as_listed = listing.sizes.get(&object.name) == Some(&object.size);
+            deep || !is_as_listed || doubted.contains(&object.id)
+        })
         .collect();
     let damaged = find_damage(access, &suspects, deep, &mut findings).await?;
     let lost = findings.lost.iter().map(|lost| lost.object.clone());
+    let lost = lost.chain(findings.broken.iter().map(|index| index.object.name.to_string()));
     let lost: BTreeSet<String> = lost.chain(findings.salvageable.keys().cloned()).collect();
     if deep {
         let DamagedIndexes { objects, damaged, unchecked } =
@@ -102,8 +119,14 @@ async fn find_damage(
     findings: &mut Findings,
 ) -> Result<Vec<MergePlan>, OperationError> {
     let mut seen = SeenOffsets::default();
-    let LostExtents { plans, damage } = find_lost_extents(access, suspects, &mut seen).await?;
-    findings.missing.retain(|name| damage.iter().any(|(damaged, _)| damaged == name));
+    let LostExtents { plans, damage, broken } =
+        find_lost_extents(access, suspects, &mut seen).await?;
+    findings.broken = broken.into_values().collect();
+    let of_indexes = findings.broken.iter().map(|index| index.object.name);
+    let needed: BTreeSet<ObjectName> =
+        damage.iter().map(|(name, _)| *name).chain(of_indexes).collect();
+    // The lists of a broken index object may need any of them.
+    findings.missing.retain(|name| needed.contains(name) || !findings.broken.is_empty());
     // The state of a stopped node is checked as a whole.
     let gaps = if deep && access.stopped.is_none() {
         find_gaps(&*access.control, &seen).await?
@@ -213,6 +236,8 @@ pub struct Findings {
     unchecked: Vec<String>,
     /// Objects that a repair writes anew: their records can be read, and something else is wrong.
     pub unsound: Vec<KnownObject>,
+    /// Index objects that a repair rebuilds. The records in their lists are not checked.
+    pub broken: Vec<BrokenIndex>,
     /// The bucket's own settings. The caller of [`check`] reads them.
     pub settings: BucketSettings,
     /// Records that cannot be read.
@@ -362,6 +387,13 @@ impl Findings {
             format!("{name} is damaged, and --repair saves {records} records from it: {reason}")
         });
         list(salvageable, &mut errors);
+        let broken = self.broken.iter().map(|BrokenIndex { object, reason }| {
+            format!(
+                "the index object {} cannot be read, and --repair rebuilds it: {reason}",
+                object.name
+            )
+        });
+        list(broken, &mut errors);
         list(self.damaged_indexes.iter().cloned(), &mut errors);
         list(self.unchecked.iter().cloned(), &mut errors);
         let lost = self.lost.iter().map(|lost| {

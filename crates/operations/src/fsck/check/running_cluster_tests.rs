@@ -57,7 +57,7 @@ impl RunningCluster {
         let state = self.state.lock().unwrap();
         let is_there = |first: Offset| Some(first) != self.lost_extent;
         match query {
-            Query::ExtentsIn(objects) => {
+            Query::ExtentsIn(objects) | Query::ExtentsAndIndexesIn(objects) => {
                 let mut plan = state.extents_in(&objects);
                 plan.extents.retain(|extent| is_there(extent.base_offset));
                 QueryResult::MergePlan(plan)
@@ -90,7 +90,7 @@ impl ControlPlane for RunningCluster {
     }
 
     async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
-        let is_of_objects = matches!(query, Query::ExtentsIn(_));
+        let is_of_objects = matches!(query, Query::ExtentsAndIndexesIn(_));
         let answer = self.answer(query);
         let pause = is_of_objects.then(|| self.pause.lock().unwrap().take()).flatten();
         if let Some((began, ended)) = pause {

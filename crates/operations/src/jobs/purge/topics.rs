@@ -1,18 +1,18 @@
 //! The deleted records that consumers can still read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use ottla_control_api::view::{Extent, ExtentBytes};
+use ottla_control_api::view::Extent;
 use ottla_control_api::{
-    CallError, FindExtents, MergePlan, PartitionCleanup, PlannedExtent, TypedCalls as _, queries,
+    CallError, FindExtents, MergePlan, PartitionCleanup, TypedCalls as _, queries,
 };
 use ottla_format::hold::RecordHold;
-use ottla_model::{ObjectId, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_storage::merge::{CompactionRemains, MergeError};
 
 use crate::access::ClusterAccess;
 use crate::error::OperationError;
+use crate::object_extents::{ObjectExtents, with_lists};
 
 /// The bytes of the extents that one request looks up.
 const PAGE_BYTES: u64 = 256 << 20;
@@ -138,10 +138,7 @@ impl TopicSurvey {
         let mut tombstones = 0;
         let mut places: BTreeMap<Obstacle, Vec<String>> = BTreeMap::new();
         for (id, name, now, then) in self.beside(wanted) {
-            let remains = match read_remains(access, id, now).await {
-                Err(MergeError::Input { .. }) => None,
-                remains => Some(remains?),
-            };
+            let remains = read_remains(access, id, now).await?;
             tombstones += remains.map_or(0, |remains| remains.tombstones);
             for (obstacle, offset) in obstacles(now, then, remains) {
                 let is_held = obstacle == Obstacle::Uncompacted && held.contains(&id.topic);
@@ -211,12 +208,12 @@ fn line((obstacle, mut places): (Obstacle, Vec<String>)) -> String {
     format!("{}: {}", places.join(", "), obstacle.explanation())
 }
 
-/// Reads the clean part of a partition, if it is compacted.
+/// Reads the clean part of a partition, if it is compacted. `None`: an object cannot be read.
 async fn read_remains(
     access: &ClusterAccess,
     partition: PartitionId,
     cleanup: &PartitionCleanup,
-) -> Result<CompactionRemains, MergeError> {
+) -> Result<Option<CompactionRemains>, OperationError> {
     let mut remains = CompactionRemains::default();
     let mut from = cleanup.bounds.log_start;
     while let Some(end) = cleanup.clean_until.filter(|end| from < *end) {
@@ -230,36 +227,20 @@ async fn read_remains(
             continue;
         };
         from = last.last_offset.plus(1);
-        let plan = plan_of(partition, &page.extents);
-        remains = Box::pin(access.merger().find_remains(&plan, remains)).await?;
+        let extents = page.extents.iter().map(|extent| (partition, Extent::clone(extent)));
+        let plan = MergePlan::of_extents(&extents.collect::<Vec<_>>());
+        // Index objects can list records from the time before the topic was compacted.
+        let ObjectExtents { mut plan, broken } = with_lists(access, plan, |_| true).await?;
+        if !broken.is_empty() {
+            return Ok(None);
+        }
+        plan.extents.retain(|extent| {
+            extent.base_offset < end && extent.last_offset >= cleanup.bounds.log_start
+        });
+        remains = match Box::pin(access.merger().find_remains(&plan, remains)).await {
+            Err(MergeError::Input { .. }) => return Ok(None),
+            found => found?,
+        };
     }
-    Ok(remains)
-}
-
-/// The plan that reads these extents. No clean one is inline.
-fn plan_of(partition: PartitionId, extents: &[Arc<Extent>]) -> MergePlan {
-    let stored = extents.iter().filter_map(|extent| match &extent.bytes {
-        ExtentBytes::Object(range) => Some((extent, range)),
-        ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
-    });
-    let objects: BTreeMap<ObjectId, _> =
-        stored.clone().map(|(_, range)| (range.object.id, Arc::clone(&range.object))).collect();
-    let indexes: BTreeMap<ObjectId, u32> = objects.keys().copied().zip(0..).collect();
-    let planned = stored.map(|(extent, range)| PlannedExtent {
-        partition,
-        base_offset: extent.base_offset,
-        last_offset: extent.last_offset,
-        max_timestamp: extent.max_timestamp,
-        flags: extent.flags,
-        input: indexes[&range.object.id],
-        position: range.position,
-        length: range.length,
-    });
-    MergePlan {
-        level: 0,
-        extents: planned.collect(),
-        inputs: objects.into_values().collect(),
-        next_object: ObjectId(0),
-        transactions: Vec::new(),
-    }
+    Ok(Some(remains))
 }

@@ -326,7 +326,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         MergeConfigs::LARGE_FROM,
         LONG,
         "17592186044416",
-        "The stored bytes from which merges write large objects, to keep the metadata small.",
+        "The size of a large cluster. Large objects and index objects keep its metadata small, from a sixteenth of this on.",
     ),
     live("ottla.merge.paused", BOOLEAN, "false", "Pauses the merge of objects on all compactors."),
     live(

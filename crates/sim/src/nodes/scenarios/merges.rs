@@ -1,5 +1,5 @@
 //! Merges continue through crashes in the middle of a pass, beside an unreadable object, and under an earlier leader.
-//! They run in parallel, compact keys, and purge.
+//! They run in parallel, compact keys, purge, and write and open index objects.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -9,10 +9,11 @@ use async_trait::async_trait;
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, CallError, CallFuture, ControlPlane, KnownObject, MergeConfigs, Query,
-    QueryResult, pause_config,
+    QueryResult, TypedCalls as _, pause_config, queries,
 };
-use ottla_format::command::{CommandBody, CommandReply, MergeOutcome};
-use ottla_model::{JobId, PartitionIndex};
+use ottla_control_plane::state::tables::object_index::LEVEL_MAX;
+use ottla_format::command::{CommandBody, CommandReply, CommitOutput, MergeOutcome};
+use ottla_model::{JobId, ObjectId, PartitionIndex};
 use ottla_object_io::faults::{FaultRates, Latency, ReadFault};
 
 use super::steps::small_cluster;
@@ -63,12 +64,21 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         run: World::purge_in_time,
         defect: Some((RuleDefect::PurgeNotAssigned, "M2")),
     },
+    Scenario {
+        name: "index_objects",
+        layout,
+        run: World::index_through_crashes,
+        defect: Some((RuleDefect::ListsExchanged, "I-DENSE")),
+    },
 ];
 
 /// The outputs of assistants, under a scenario's planner.
 static ASSISTED: AtomicU64 = AtomicU64::new(0);
 /// The outputs that have replaced nothing.
 static WASTED: AtomicU64 = AtomicU64::new(0);
+
+/// The index object that a finishing planner opens.
+static UNWANTED_INDEX: AtomicU64 = AtomicU64::new(0);
 
 /// The planner that the compactors of this process's scenario meet, unless it is the usual one.
 static PLANNER: OnceLock<Planner> = OnceLock::new();
@@ -79,6 +89,8 @@ enum Planner {
     Narrow,
     /// It is of a version without ranges.
     Earlier,
+    /// Its merges finish their objects, however small those are.
+    Finishing,
 }
 
 fn layout() -> Layout {
@@ -226,6 +238,34 @@ impl World {
         self.audit_table()
     }
 
+    /// Index objects are written and opened through crashes. A reader then gets all records from their lists.
+    fn index_through_crashes(&mut self) -> Result<(), Violation> {
+        const PATIENCE_MS: u64 = 300_000;
+        PLANNER.get_or_init(|| Planner::Finishing);
+        self.begin()?;
+        self.set_config(MergeConfigs::LARGE_FROM, 0);
+        for victim in [Self::merger, Self::leader, |_: &Self| None] {
+            let before = self.index_objects();
+            UNWANTED_INDEX.store(before.first().map_or(0, |oldest| oldest.0), Ordering::SeqCst);
+            self.within(PATIENCE_MS, "no index object is written, or none is opened", |world| {
+                let now = world.index_objects();
+                now.last() > before.last() && now.first() > before.first()
+            })?;
+            victim(self).into_iter().for_each(|at| self.servers[at].kill(true));
+            self.begin()?;
+        }
+        self.end()
+    }
+
+    /// The leader's live index objects.
+    fn index_objects(&self) -> Vec<ObjectId> {
+        let state = self.leader().and_then(|at| self.servers[at].state());
+        let live = state.map(|state| {
+            state.with(|state| state.objects().index_objects().iter().map(|(id, _)| id).collect())
+        });
+        live.unwrap_or_default()
+    }
+
     /// Runs until the brokers' objects that exist now are merged.
     fn until_merged(&mut self, except: Option<&KnownObject>) -> Result<(), Violation> {
         let newest = self.until_found("an object", |world| world.unmerged()?.pop())?.id;
@@ -284,6 +324,15 @@ pub(super) fn without_purges(found: QueryResult) -> QueryResult {
     QueryResult::MergeAssignment(Ok(step))
 }
 
+/// Gives each indexed extent the list of its neighbour.
+pub(super) fn with_lists_exchanged(mut commit: CommitOutput) -> CommandBody {
+    for pair in commit.output.extents.chunks_exact_mut(2) {
+        let first = pair[0].position;
+        pair[0].position = std::mem::replace(&mut pair[1].position, first);
+    }
+    CommandBody::CommitIndex(commit)
+}
+
 /// A node's control plane with the scenario's planner.
 pub fn with_planner(inner: Arc<dyn ControlPlane>) -> Arc<dyn ControlPlane> {
     match PLANNER.get() {
@@ -322,7 +371,17 @@ impl ControlPlane for OtherPlanner {
             }
             _ => {}
         }
-        self.inner.query(query).await
+        let mut found = self.inner.query(query).await?;
+        if let (Planner::Finishing, QueryResult::MergeAssignment(Ok(step))) =
+            (self.planner, &mut found)
+        {
+            step.plan.level = step.plan.level.max(LEVEL_MAX);
+            let unwanted = ObjectId(UNWANTED_INDEX.load(Ordering::SeqCst));
+            if !step.has_more && unwanted.0 > 0 {
+                *step = self.inner.ask(queries::extents_in(vec![unwanted])).await?.into();
+            }
+        }
+        Ok(found)
     }
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {

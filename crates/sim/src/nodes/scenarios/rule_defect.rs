@@ -141,6 +141,8 @@ pub enum RuleDefect {
     DirtyKeysSkipped,
     /// No object is rewritten for its dead records.
     PurgeNotAssigned,
+    /// The extents of an index object refer to the lists of their neighbours.
+    ListsExchanged,
     /// A node does not notice that it was paused.
     PauseNotNoticed,
     /// A broker does not notice that a client has closed its connection.
@@ -308,6 +310,9 @@ impl ControlPlane for BrokenRule {
                 RuleDefect::ClassNotRecorded,
                 commit @ (CommandBody::CommitMerge(_) | CommandBody::CommitOutput(_)),
             ) => self.inner.propose(classes::without_class(commit.clone())),
+            (RuleDefect::ListsExchanged, CommandBody::CommitIndex(commit)) => {
+                self.inner.propose(merges::with_lists_exchanged(commit.clone()))
+            }
             (RuleDefect::PositionStoredApart, CommandBody::ChangeOwned(change)) => {
                 Box::pin(appends::commit_apart(Arc::clone(&self.inner), change.clone()))
             }

@@ -7,15 +7,16 @@
 mod at_rest;
 mod committed;
 mod deletions;
+mod listed;
 mod lookups;
 mod restored;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use ottla_control_api::ClusterTopic;
 use ottla_control_api::topic_configs::StoragePolicy;
 use ottla_control_api::view::{Extent, ExtentBytes, ObjectRange};
-use ottla_control_api::{ClusterTopic, FindExtents};
 use ottla_control_plane::state::State;
 use ottla_format::command::{BatchOutcome, BatchRefusal};
 use ottla_format::state::LeaseEntry;
@@ -287,8 +288,7 @@ impl Checker {
             let mut from = shown.bounds.log_start;
             let mut present = BTreeSet::new();
             while from.0 < end {
-                let find = FindExtents { partition, from, max_bytes: u64::MAX };
-                let extents = state.find_extents(&find).extents;
+                let extents = listed::extents_from(state, bucket, partition, from)?;
                 for extent in extents.iter().take_while(|extent| extent.base_offset.0 < end) {
                     let ExtentBytes::Object(range) = &extent.bytes else { continue };
                     present.insert(extent.base_offset);
@@ -345,8 +345,7 @@ impl Checker {
         partition: PartitionId,
         from: i64,
     ) -> Result<(), Violation> {
-        let find = FindExtents { partition, from: Offset(from), max_bytes: u64::MAX };
-        for extent in state.find_extents(&find).extents {
+        for extent in listed::extents_from(state, bucket, partition, Offset(from))? {
             self.count("I-DENSE");
             let log = self.partitions.entry(partition).or_default();
             if extent.base_offset.0 != log.next {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use ottla_control_api::FindExtents;
 use ottla_control_plane::state::State;
 use ottla_model::Offset;
 
@@ -31,8 +30,7 @@ impl Checker {
         for shown in state.all_offsets() {
             let (partition, log_start) = (shown.partition, shown.bounds.log_start);
             // The log can start inside an extent.
-            let find = FindExtents { partition, from: log_start, max_bytes: 0 };
-            let found = state.find_extents(&find).extents;
+            let found = super::listed::extents_from(state, bucket, partition, log_start)?;
             let next = found.first().map_or(log_start.0, |extent| extent.base_offset.0);
             let log = PartitionHistory { next, first_read: next, log_start, ..Default::default() };
             self.partitions.insert(partition, log);

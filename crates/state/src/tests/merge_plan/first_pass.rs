@@ -16,7 +16,11 @@ struct EvenLoad {
 
 impl EvenLoad {
     fn new(partitions: i32, objects: usize) -> Self {
-        let mut fixture = Leader::new(13, &[]).fixture;
+        Self::at_level(13, partitions, objects)
+    }
+
+    fn at_level(level: u16, partitions: i32, objects: usize) -> Self {
+        let mut fixture = Leader::new(level, &[]).fixture;
         fixture.create_topic(6, "even", partitions).unwrap();
         let length = OBJECT_BYTES / partitions as u32;
         let of_partition = |index| CommitBatch { length, ..batch(partition(6, index), 10, None) };
@@ -87,6 +91,22 @@ fn a_growing_cluster_writes_long_extents_where_they_take_no_further_merge() {
         let assigned = load.first_merge(200, Some(288));
         let found = (assigned.plan.inputs.len(), assigned.is_large);
         assert_eq!(found, (inputs, is_large), "{partitions} partitions at {percent} %");
+    }
+}
+
+#[test]
+fn a_pass_waits_longer_than_the_age_if_the_young_objects_show_the_pace() {
+    // 100 objects are needed, and 30 come within the age.
+    let inputs = |objects| EvenLoad::new(400, objects).first_merge(50, Some(288)).plan.inputs.len();
+    assert_eq!([inputs(80), inputs(70)], [0, 34]);
+}
+
+#[test]
+fn with_index_objects_one_merge_into_large_objects_finishes_a_cluster_of_any_size() {
+    for percent in [7, 200, 10_000] {
+        let load = EvenLoad::at_level(16, 400, 200).at_percent_of_large(percent);
+        let assigned = load.first_merge(200, Some(288));
+        assert_eq!((assigned.plan.inputs.len(), assigned.is_large), (100, true), "{percent} %");
     }
 }
 

@@ -1,6 +1,7 @@
 //! The planner of merges: it converges, and writes no byte too often.
 
 mod first_pass;
+pub(super) mod indexes;
 mod pace;
 mod ranges;
 pub(super) mod scheduler;

@@ -191,8 +191,10 @@ impl Model {
             CommandBody::CommitOutput(CommitOutput { job, output }) => {
                 CommandReply::MergeCommitted(self.merge(*job, output, &output.inputs))
             }
-            CommandBody::FinishMerge(_) => {
-                unreachable!("key compaction has its model in the storage crate")
+            CommandBody::FinishMerge(_)
+            | CommandBody::CommitIndex(_)
+            | CommandBody::OpenIndex(_) => {
+                unreachable!("key compaction and index objects have their models in other tests")
             }
             CommandBody::CommitMove(merge) => {
                 CommandReply::MergeCommitted(self.merge(JobId::MOVE, merge, &[ObjectId(INLINE)]))

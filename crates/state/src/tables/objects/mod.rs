@@ -5,16 +5,19 @@
 //! share. Indexes hold the condemned objects by time, and the candidates of merges. No record holds an
 //! index; a load rebuilds it.
 
+mod pins;
+
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ottla_control_api::view::ObjectRef;
 use ottla_format::state::{
     ObjectEntry, ObjectStatus, StateKey, StateKeyKind, StateRecord, object_chunk_and_slot,
-    object_in_slot,
+    object_in_slot, put_value,
 };
 use ottla_model::{ObjectId, TimestampMs};
 
+use super::index_objects::IndexObjects;
 use super::object_index::ObjectIndex;
 use super::released_extents::ReleasedExtents;
 use super::shared_chunk::writable_chunk;
@@ -25,6 +28,7 @@ use crate::assertions::assert_invariant;
 use crate::change_tracker::ChangeTracker;
 use crate::change_tracker::digest::StateDigest;
 use crate::semantics::REWRITES_FROM;
+pub(crate) use pins::ExtentsByObject;
 
 /// Objects with their slots (number modulo 256), ascending.
 type ObjectChunk = Vec<(u8, ObjectEntry)>;
@@ -35,6 +39,7 @@ pub struct Objects {
     by_chunk: OrdMap<u64, Arc<ObjectChunk>>,
     condemned: OrdSet<(TimestampMs, ObjectId)>,
     index: ObjectIndex,
+    index_objects: IndexObjects,
 }
 
 impl Objects {
@@ -90,6 +95,11 @@ impl Objects {
         chunk.last().map(|(slot, _)| object_in_slot(*number, *slot))
     }
 
+    /// The live index objects.
+    pub fn index_objects(&self) -> &IndexObjects {
+        &self.index_objects
+    }
+
     pub(crate) fn index(&self) -> &ObjectIndex {
         &self.index
     }
@@ -122,6 +132,7 @@ impl Objects {
     pub(crate) fn release(&mut self, released: &ReleasedExtents, tracker: &mut ChangeTracker) {
         let at = tracker.counters.time;
         tracker.counts.inline_bytes -= released.inline_bytes();
+        let mut of_indexes = Vec::new();
         for (number, by_slot) in released.by_chunk() {
             let Some(chunk) = self.by_chunk.get_mut(&number) else { continue };
             tracker.dirty.mark(StateKey::Objects(number));
@@ -131,6 +142,10 @@ impl Objects {
                     continue;
                 }
                 let object = object_in_slot(number, *slot);
+                if entry.is_index() {
+                    of_indexes.push((object, extents, bytes));
+                    continue;
+                }
                 let held = (entry.references, entry.live_bytes);
                 assert_invariant("I-LIVE", held.0 >= extents && held.1 >= bytes, || {
                     format!(
@@ -152,19 +167,39 @@ impl Objects {
                 tracker.digest.add(&key, |out| entry.put(out));
             }
         }
+        for (index, extents, bytes) in of_indexes {
+            self.note_dead_records(index, tracker);
+            self.release_indexed(index, extents, bytes, tracker);
+        }
     }
 
     /// Notes that the log start has moved into an extent of an object.
     pub(crate) fn note_dead_records(&mut self, object: ObjectId, tracker: &mut ChangeTracker) {
-        let known = self.get(object).copied();
-        let Some(before) = known.filter(|entry| entry.dead_since == ObjectEntry::ALL_LIVE) else {
-            return;
-        };
-        let after = ObjectEntry { dead_since: tracker.counters.time, ..before };
+        if self.get(object).is_some_and(|entry| entry.dead_since == ObjectEntry::ALL_LIVE) {
+            let now = tracker.counters.time;
+            self.change(object, tracker, |entry| entry.dead_since = now);
+        }
+    }
+
+    /// Changes the counts of an object. It is condemned with its last reference.
+    fn change(
+        &mut self,
+        object: ObjectId,
+        tracker: &mut ChangeTracker,
+        change: impl FnOnce(&mut ObjectEntry),
+    ) {
+        let before = *self.get(object).expect("I-LIVE: extents and pins name only known objects");
+        let mut after = before;
+        change(&mut after);
+        if after.references == 0 && after.status == ObjectStatus::Live {
+            after.status = ObjectStatus::Condemned { at: tracker.counters.time };
+        }
+        assert_counted(object, &after);
         let (number, slot) = object_chunk_and_slot(object);
         let chunk = Arc::make_mut(&mut self.by_chunk[&number]);
         let at = chunk.partition_point(|(other, _)| *other < slot);
         chunk[at].1 = after;
+        index_if_condemned(&mut self.condemned, object, &after);
         self.index.update(object, Some(&before), &after);
         tracker.digest.remove(&StateKey::Objects(object.0), |out| before.put(out));
         tracker.digest.add(&StateKey::Objects(object.0), |out| after.put(out));
@@ -198,13 +233,17 @@ impl Objects {
 }
 
 impl Table for Objects {
-    const KINDS: &[StateKeyKind] = &[StateKeyKind::Objects];
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Objects, StateKeyKind::IndexObject];
 
     fn load(
         &mut self,
         record: StateRecord,
         tracker: &mut ChangeTracker,
     ) -> Result<(), Contradiction> {
+        if let StateRecord::IndexObject(index, entry) = record {
+            self.index_objects.load(ObjectId(index), entry);
+            return Ok(());
+        }
         let StateRecord::Objects(number, chunk) = record else { return Err(FOREIGN_RECORD) };
         tracker.counts.objects += chunk.len() as u64;
         for (slot, entry) in &chunk {
@@ -217,18 +256,27 @@ impl Table for Objects {
     }
 
     fn records(&self) -> impl Iterator<Item = RecordBytes> {
-        self.by_chunk.iter().map(|(number, chunk)| record(&StateKey::Objects(*number), &**chunk))
+        let chunks = self.by_chunk.iter();
+        let indexes = self.index_objects.iter();
+        chunks
+            .map(|(number, chunk)| record(&StateKey::Objects(*number), &**chunk))
+            .chain(indexes.map(|(index, entry)| record(&StateKey::IndexObject(index.0), entry)))
     }
 
     fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
         if let StateKey::Objects(number) = key {
             write(put_or_remove(key, self.by_chunk.get(number).map(|chunk| &**chunk)));
+        } else if let StateKey::IndexObject(index) = key {
+            write(put_or_remove(key, self.index_objects.get(ObjectId(*index))));
         }
     }
 
     fn digest(&self, digest: &mut StateDigest) {
         for (object, entry) in self.iter() {
             digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
+        }
+        for (index, entry) in self.index_objects.iter() {
+            digest.add(&StateKey::IndexObject(index.0), |out| put_value(out, entry));
         }
     }
 }
