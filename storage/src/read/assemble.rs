@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
-use ottla_model::PartitionId;
 use ottla_object_io::{StoreError, StoreErrorKind};
 
 use super::extent_read::{FailedReads, Incomplete};
@@ -11,7 +10,7 @@ use super::leader::{LeaderExtents, in_time};
 use super::loaded::LoadedObjects;
 use super::partition_read::PartitionRead;
 use super::plan::ReadRange;
-use super::{ReadError, Reader};
+use super::{FetchPartition, ReadError, Reader};
 
 /// Further reads for a first batch that is longer than the planned range, or was not planned: one for its
 /// header, one for its body.
@@ -88,7 +87,7 @@ impl Reader {
             (Incomplete::Unreadable(error), _) if error.kind() == StoreErrorKind::NotFound => {
                 self.view.forget_pages(partition);
                 let Some(LeaderExtents { extents, aborted, .. }) =
-                    self.replacement(partition, &extent).await?
+                    self.replacement(&requested, &extent).await?
                 else {
                     if let Some(object) = extent.object() {
                         // Another fetch of these records reports it again.
@@ -111,10 +110,12 @@ impl Reader {
     /// extent is still the current one.
     async fn replacement(
         &self,
-        partition: PartitionId,
+        requested: &FetchPartition,
         missing: &Extent,
     ) -> Result<Option<LeaderExtents>, ReadError> {
-        let found = self.find_extents(partition, missing.base_offset, missing.length()).await?;
+        // The new extents have other bounds, and one of them can end before the requested offset.
+        let from = missing.base_offset.max(requested.offset);
+        let found = self.find_extents(requested.partition, from, missing.length()).await?;
         if missing.last_offset < found.visible.log_start {
             return Err(ReadError::OffsetOutOfRange);
         }

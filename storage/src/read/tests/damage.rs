@@ -156,6 +156,18 @@ async fn a_missing_object_may_be_replaced_by_an_inline_extent() {
     assert_eq!(bases(&world.fetch(&[(0, 0)]).await[0]), [0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_missing_object_is_replaced_from_the_requested_offset_on() {
+    let world = World::new().await;
+    let gone = world.append(0, 0, &[sized(2, 200), sized(2, 200)]).await;
+    world.store.delete(&keys::object(CLUSTER, &gone.object().unwrap().name)).await.unwrap();
+    // The first new extent alone is longer than the missing one.
+    let first = world.object(&[(0, &[sized(2, 500)])]).await;
+    let second = world.object(&[(2, &[sized(2, 500)])]).await;
+    world.control.set_partition(partition(0), bounds(0, 4), [first, second].concat());
+    assert_eq!(bases(&world.fetch(&[(0, 2)]).await[0]), [2]);
+}
+
 /// The merged extent begins before the missing object, with batches that the same fetch has read.
 #[tokio::test(start_paused = true)]
 async fn records_are_not_repeated_from_a_merged_object() {
