@@ -139,3 +139,32 @@ async fn waiting_joins_and_fetches_delay_no_other_client() {
     assert_eq!(world.broker.service().context().budgets.requests.used(), 0);
     assert_round_trip_at_once(&mut client, 100_000).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_offsets_of_many_partitions_cost_the_leader_one_query() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    let world = World::start().await;
+    let mut client = world.client().await;
+    let mut topics = Vec::new();
+    for records in 0..20 {
+        let topic = format!("wide-{records}");
+        create(&mut client, &topic).await;
+        for _ in 0..records {
+            client.call(9, &produce(&topic, -1, &[(0, batch(&["v"]))])).await;
+        }
+        let latest =
+            |index| ListOffsetsPartition::default().with_partition_index(index).with_timestamp(-1);
+        let partitions = vec![latest(0), latest(1_000)];
+        topics
+            .push(ListOffsetsTopic::default().with_name(name(&topic)).with_partitions(partitions));
+    }
+    let before = world.control.extent_queries();
+    let response = client.call(5, &ListOffsetsRequest::default().with_topics(topics)).await;
+    assert_eq!(world.control.extent_queries() - before, 1);
+    for (topic, records) in response.topics.iter().zip(0..) {
+        let found: Vec<_> =
+            topic.partitions.iter().map(|found| (found.error_code, found.offset)).collect();
+        assert_eq!(found, [(0, records), (3, -1)]);
+    }
+}

@@ -158,8 +158,8 @@ pub const TOPICS_PER_REQUEST_MAX: usize = 2_000;
 /// `fetch.max.bytes` of brokers.
 pub const FETCH_BYTES_MAX: usize = 55 * 1024 * 1024;
 
-/// Partitions of one ListOffsets that are looked up at the same time. Each look-up is a query to
-/// the leader, and by timestamp also a read of a block.
+/// Partitions of one ListOffsets that are looked up at the same time. Each look-up by timestamp is a query to
+/// the leader, and a read of a block.
 pub const LOOKUPS_AT_ONCE: usize = 16;
 
 /// Replicas of partitions that are ranked for Metadata and kept, 8 bytes each: a hundred thousand

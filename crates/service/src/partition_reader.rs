@@ -71,6 +71,14 @@ impl PartitionReader {
         }
     }
 
+    /// The same for many partitions, of which none is of the offsets topic.
+    pub async fn stored_bounds(
+        &self,
+        partitions: &[PartitionId],
+    ) -> Vec<Result<PartitionBounds, ReadError>> {
+        self.stored.bounds_of(partitions).await
+    }
+
     /// The offset at which a reader of all records begins: the log start, or the oldest record of the offsets topic.
     #[compiled_once]
     pub async fn oldest_offset(&self, partition: PartitionId) -> Result<Offset, ReadError> {

@@ -88,6 +88,7 @@ mod pipeline_guards;
 mod produce;
 mod quotas;
 pub mod repeated;
+mod request_bounds;
 mod resolver;
 mod revocation;
 mod share;

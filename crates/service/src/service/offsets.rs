@@ -16,6 +16,7 @@ use ottla_storage::read::IsolationLevel;
 use tokio::time::Instant;
 
 use super::repeated::RepeatedPartitions;
+use super::request_bounds::RequestBounds;
 use super::resolver::{AclOperation, is_internal, partition_of};
 use super::topics::change_deadline;
 use super::{Access, Caller, PartitionsOf, Service};
@@ -23,6 +24,7 @@ use crate::caller::Software;
 use crate::context::Context;
 use crate::late_requests::deadlines::{retry, timeout_at};
 use crate::limits;
+use crate::offsets_topic::OFFSETS_TOPIC_ID;
 use crate::routing::libraries::{distrusts_early_positions, may_be_librdkafka};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
@@ -63,6 +65,7 @@ impl Service {
             RepeatedPartitions::of(requested.iter().map(|named| (named.topic, named.indexes())));
         let topics = self.resolver(caller).find_topics(AclOperation::Describe, &requested).await;
         let deadline = Instant::now() + timeout.min(limits::REQUEST_WAIT_MAX);
+        let bounds = &RequestBounds::new(context, &requested, &topics);
         let mut results = Vec::with_capacity(requested.len());
         for (topic_at, (named, topic)) in requested.into_iter().zip(topics).enumerate() {
             let look_up = |(index, target): (i32, Option<OffsetTarget>)| {
@@ -73,7 +76,7 @@ impl Service {
                 };
                 async move {
                     let partition = partition_of(&*topic?, index)?;
-                    let found = find(context, caller, partition, target, isolation);
+                    let found = find(context, caller, bounds, partition, target, isolation);
                     timeout_at(deadline, found).await.unwrap_or(Err(Kind::TimedOut))
                 }
             };
@@ -95,13 +98,14 @@ impl Service {
         let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
         let resolver = self.resolver(caller).or_namespace(AclOperation::ClusterAction);
         let topics = resolver.find_topics(AclOperation::Describe, &requested).await;
+        let bounds = &RequestBounds::new(&self.context, &requested, &topics);
         let mut results = Vec::with_capacity(requested.len());
         for (named, topic) in requested.into_iter().zip(topics) {
             let look_up = |(index, asked): (i32, i32)| {
                 let topic = topic.clone();
                 async move {
                     let partition = partition_of(&*topic?, index)?;
-                    let bounds = timeout_at(deadline, bounds(&self.context, partition)).await;
+                    let bounds = timeout_at(deadline, bounds.of(partition)).await;
                     let bounds = bounds.unwrap_or(Err(Kind::TimedOut)).map_err(retriable)?;
                     Ok(epoch_end(&bounds, asked, &caller.software))
                 }
@@ -125,9 +129,10 @@ impl Service {
         let context = &*self.context;
         let topics = self.resolver(caller).find_topics(AclOperation::Delete, &requested).await;
         let mut trims: BTreeMap<PartitionId, Result<Offset, Kind>> = BTreeMap::new();
+        let bounds = &RequestBounds::new(context, &requested, &topics);
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };
-            let resolve = |(index, offset)| resolve(context, topic.clone(), index, offset);
+            let resolve = |(index, offset)| resolve(context, bounds, topic.clone(), index, offset);
             // By value: over references the compiler cannot prove that the future is `Send`.
             let resolved = stream::iter(named.partitions.clone()).map(resolve);
             let resolved: Vec<_> = resolved.buffered(limits::LOOKUPS_AT_ONCE).collect().await;
@@ -174,27 +179,25 @@ fn audit_trims(
     entries.collect()
 }
 
-async fn bounds(context: &Context, partition: PartitionId) -> Result<PartitionBounds, Kind> {
-    context.reader.bounds(partition).await.map_err(|error| Kind::of_read(&error, NamedBy::Name))
-}
-
 async fn find(
     context: &Context,
     caller: &Caller,
+    bounds: &RequestBounds<'_>,
     partition: PartitionId,
     target: Option<OffsetTarget>,
     isolation: IsolationLevel,
 ) -> Result<Option<FoundOffset>, Kind> {
     Ok(match target.ok_or(Kind::Unsupported)? {
         OffsetTarget::Earliest
-            if context.cluster.feature_level() >= OLDEST_COMMIT_FROM
+            if partition.topic == OFFSETS_TOPIC_ID
+                && context.cluster.feature_level() >= OLDEST_COMMIT_FROM
                 && !distrusts_early_positions(&caller.software) =>
         {
             let oldest = context.reader.oldest_offset(partition).await;
             Some((oldest.map_err(|error| Kind::of_read(&error, NamedBy::Name))?, None))
         }
-        OffsetTarget::Earliest => Some((bounds(context, partition).await?.log_start, None)),
-        OffsetTarget::Latest => Some((isolation.end(&bounds(context, partition).await?), None)),
+        OffsetTarget::Earliest => Some((bounds.of(partition).await?.log_start, None)),
+        OffsetTarget::Latest => Some((isolation.end(&bounds.of(partition).await?), None)),
         OffsetTarget::LatestTiered => None,
         OffsetTarget::Timestamp(query) => {
             let found = context.reader.offset_at(caller.key(), partition, query, isolation).await;
@@ -229,6 +232,7 @@ fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &Software) -> (i32, 
 /// must not delete what was written since.
 async fn resolve(
     context: &Context,
+    bounds: &RequestBounds<'_>,
     topic: ClientTopic,
     index: i32,
     offset: Option<Offset>,
@@ -237,7 +241,7 @@ async fn resolve(
     let log_start = match offset {
         _ if is_internal(&topic) => Err(Kind::InvalidTopic),
         _ if !context.cluster.of_topic(&topic).is_deletable => Err(Kind::PolicyViolation),
-        None => bounds(context, partition).await.map(|bounds| bounds.high_watermark),
+        None => bounds.of(partition).await.map(|bounds| bounds.high_watermark),
         Some(offset) if offset.0 < 0 => Err(Kind::OffsetOutOfRange),
         Some(offset) => Ok(offset),
     };
