@@ -78,6 +78,6 @@ impl IndexObject {
 }
 
 fn damaged(key: &str, reason: &str) -> StoreError {
-    let reason = format!("{reason}; `ottla fsck --deep --repair` rebuilds this index object");
+    let reason = format!("{reason}; `ottla fsck --repair` rebuilds this index object");
     StoreError::Corrupt { key: key.to_owned(), reason }
 }

@@ -27,7 +27,7 @@
 //! | `instances` | whether a million waiting instances of a pipeline cost the controllers anything (`OTTLA_SCALE_INSTANCES`) |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
 //! | `steady` | what grows during an hour of many small batches (`OTTLA_SCALE_SECONDS`) |
-//! | `zone` | whether more brokers in a zone divide the traffic of its consumers |
+//! | `zone` | whether the work for a consumed byte grows with the brokers, the consumers or the partitions of a zone |
 //! | `cluster` | what 10,000 and 100,000 partitions cost six brokers and three controllers |
 //! | `brokers` | what idle brokers cost the leader and the machine (`OTTLA_SCALE_BROKERS`) |
 //! | `scan` | whether a consumer that reads everything disturbs those at the tail of a cluster |

@@ -13,6 +13,7 @@ mod plot;
 mod restart;
 
 use model::{GrowthLoad, GrowthSample, VirtualCluster};
+use ottla_control_plane::snapshot;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -38,7 +39,7 @@ const LARGE_COMPACTOR: GrowthLoad = GrowthLoad { compactor_inputs: 2_560, ..MEDI
 const LOADS: [(&str, GrowthLoad, u64, u64); 6] = [
     ("100 MB/s, 100 partitions, 7 days", NARROW, 2, 9),
     ("100 MB/s, 10,000 partitions, 7 days", MEDIUM, 250, 9),
-    ("The same with a compactor of 32 GiB", LARGE_COMPACTOR, 32, 9),
+    ("The same with a compactor of 32 GiB", LARGE_COMPACTOR, 40, 9),
     ("1 GB/s, 10,000 partitions, 7 days", FAST, 250, 9),
     ("100 MB/s, 100,000 partitions, 7 days", WIDE, 1_000, 9),
     ("1 GB/s, 1,000 partitions, kept for ever", DEEP, 4, 2),
@@ -55,9 +56,7 @@ fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let number = |text: &str| text.parse::<u64>().unwrap();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["restart", partitions, extents, objects] => {
-            restart::measure(number(partitions), number(extents), number(objects))
-        }
+        ["restart", file, peak_bytes] => restart::measure(file.as_ref(), number(peak_bytes)),
         ["extents", partitions, objects] => {
             let load = GrowthLoad {
                 partitions: number(partitions),
@@ -132,9 +131,12 @@ fn hourly_peaks(load: GrowthLoad, scale: u64, days: u64) -> Vec<GrowthSample> {
             peak.objects
         );
     }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, snapshot::to_bytes(&cluster.state, b"").unwrap()).unwrap();
     let status = std::process::Command::new(std::env::current_exe().unwrap())
         .arg("restart")
-        .args([load.partitions, peak.extents, peak.objects].map(|count| count.to_string()))
+        .arg(file.path())
+        .arg(peak.bytes.to_string())
         .env("_RJEM_MALLOC_CONF", "dirty_decay_ms:0,muzzy_decay_ms:0")
         .status();
     assert!(status.unwrap().success());

@@ -9,7 +9,6 @@ use ottla_control_api::{
 };
 use ottla_control_plane::state::State;
 use ottla_control_plane::state::merge_plan::{EXTENTS_MAX, INPUTS_MIN, MergeScheduler};
-use ottla_control_plane::state::tables::object_index::LEVEL_MAX;
 use ottla_format::command::{
     AcquireLease, ChangeEntityConfigs, Command, CommandBody, CommandReply, CommitBatch,
     CommitMerge, CommitObject, CommitObjects, CommitOutput, CreateTopic, EntityKind, ForgetObjects,
@@ -149,19 +148,6 @@ impl VirtualCluster {
             }
         }
         peak
-    }
-
-    /// Gives each partition one more extent in finished objects, without the merges between.
-    pub fn add_finished(&mut self, bytes: u32) {
-        self.load.batch_bytes = bytes;
-        let first = self.next_object().0;
-        self.produce();
-        let mut plan =
-            self.state.extents_in(&(first..self.next_object().0).map(ObjectId).collect::<Vec<_>>());
-        plan.level = LEVEL_MAX;
-        self.merge(&MergeAssignment { is_large: true, ..plan.into() });
-        self.now.0 += CONDEMNED_MS;
-        self.sweep();
     }
 
     /// Everything but the brokers' objects grows with the partitions.

@@ -4,9 +4,10 @@ use crate::gib;
 use crate::model::GrowthSample;
 
 /// Colour and dashes of each load, which colour-blind readers can tell apart.
-const STYLES: [(&str, &str); 5] = [
+const STYLES: [(&str, &str); 6] = [
     ("#56b4e9", "12 3 2 3"),
     ("#cc79a7", "4 4"),
+    ("#d55e00", "1 5"),
     ("#0072b2", "none"),
     ("#009e73", "2 3"),
     ("#e69f00", "8 4"),

@@ -1,42 +1,26 @@
 //! The resident memory of a large state, and the times to load it.
 
-use ottla_control_api::LARGE_OBJECT_BYTES;
+use std::path::Path;
+
 use ottla_control_plane::checkpoint::Checkpoint;
 use ottla_control_plane::snapshot;
 use tokio::time::Instant;
 
 use crate::gib;
-use crate::model::{CLUSTER, GrowthLoad, VirtualCluster};
+use crate::model::CLUSTER;
 
-/// A state with more extents is measured with fewer partitions.
-const MEASURED_EXTENTS_MAX: u64 = 2_000_000;
-
-/// Builds a state with about these entries, and prints its figures. Needs a process of its own.
-pub fn measure(partitions: u64, extents: u64, objects: u64) {
-    let (scale, before) = (extents.div_ceil(MEASURED_EXTENTS_MAX), resident());
-    let load = GrowthLoad {
-        partitions,
-        batch_bytes: 0,
-        objects_per_second: 1,
-        retention_ms: -1,
-        age_seconds: 0,
-        compactor_inputs: 0,
-    };
-    let mut cluster = VirtualCluster::new(load, scale);
-    while let built = cluster.sample()
-        && built.extents < extents
-    {
-        let has_enough_objects = built.objects * extents > objects * built.extents;
-        let per_object = (extents / objects + u64::from(has_enough_objects)).max(1);
-        cluster.add_finished((LARGE_OBJECT_BYTES / 4 * 3).div_ceil(per_object) as u32);
-    }
-    let resident = gib((resident() - before) * scale);
-    let seconds = |began: Instant| began.elapsed().as_secs_f64() * scale as f64;
-
-    let bytes = snapshot::to_bytes(&cluster.state, b"").unwrap();
-    let (snapshot, began) = (gib(bytes.len() as u64 * scale), Instant::now());
+/// Loads the snapshot of a modelled state, and prints the figures of one with `peak_bytes`. Needs a process of its own.
+pub fn measure(file: &Path, peak_bytes: u64) {
+    let before = resident();
+    let bytes = std::fs::read(file).unwrap();
+    let snapshot_bytes = bytes.len() as u64;
+    let began = Instant::now();
     let (_, mut restored) = snapshot::load_bytes("snapshot", bytes, CLUSTER).unwrap();
+    let scale = peak_bytes as f64 / restored.size().bytes() as f64;
+    let seconds = |began: Instant| began.elapsed().as_secs_f64() * scale;
     let restore = seconds(began);
+    let resident = gib(resident() - before) * scale;
+    let snapshot = gib(snapshot_bytes) * scale;
 
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("checkpoint");
@@ -45,14 +29,14 @@ pub fn measure(partitions: u64, extents: u64, objects: u64) {
     let began = Instant::now();
     let (_checkpoint, loaded) = Checkpoint::open(&path, CLUSTER).unwrap();
     let restart = seconds(began);
-    assert_eq!(loaded.unwrap().state.digest(), cluster.state.digest());
+    assert_eq!(loaded.unwrap().state.digest(), restored.digest());
     println!(
-        "    1/{scale} of its peak: {resident:.2} GiB resident; a snapshot of {snapshot:.2} GiB loads in {restore:.0} s, a checkpoint in {restart:.0} s"
+        "    1/{scale:.0} of its peak: {resident:.2} GiB resident; a snapshot of {snapshot:.2} GiB loads in {restore:.0} s, a checkpoint in {restart:.0} s"
     );
 }
 
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
+    let line = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 1024
 }

@@ -3,7 +3,7 @@
 use std::mem::size_of;
 
 use ottla_format::command::SecurityTable;
-use ottla_format::state::{ExtentEntry, ObjectEntry, PinnedObject, ProducerEntry};
+use ottla_format::state::{ExtentEntry, ObjectEntry, ProducerEntry};
 
 use super::State;
 use super::change_tracker::EntryCounts;
@@ -56,8 +56,8 @@ pub struct TransactionsSize {
 pub struct ListSizes {
     /// Replicas in the assignments of stored topics.
     pub assigned_replicas: u64,
-    /// Pins of index objects.
-    pub pins: u64,
+    /// The bytes of the lists that the state has for index objects.
+    pub index_bytes: u64,
 }
 
 /// The number of entries of each kind in a state.
@@ -109,7 +109,7 @@ impl StateSize {
             + self.group_offsets * GROUP_OFFSET_BYTES
             + self.tombstones * TOMBSTONE_BYTES
             + self.lists.assigned_replicas * ASSIGNED_REPLICA_BYTES
-            + self.lists.pins * size_of::<PinnedObject>() as u64
+            + self.lists.index_bytes
             + self.security.iter().sum::<u64>() * SECURITY_ENTRY_BYTES
             + self.inline_bytes
             + self.text_bytes
@@ -143,7 +143,7 @@ impl State {
             tombstones: self.tombstones.count() as u64,
             lists: ListSizes {
                 assigned_replicas: self.topics.assigned_replicas() as u64,
-                pins: self.objects.index_objects().pins(),
+                index_bytes: self.objects.index_objects().memory_bytes(),
             },
             security: self.security.counts(),
             inline_extents: self.tracker.inline.count(),
@@ -181,7 +181,7 @@ impl State {
                     .iter()
                     .map(|t| t.info().assigned_replicas() as u64)
                     .sum(),
-                pins: indexes.map(|(_, entry)| entry.pinned.len() as u64).sum(),
+                index_bytes: indexes.map(|(_, entry)| entry.memory_bytes()).sum(),
             },
             // The invariant `security_index` recounts these.
             security: self.security.counts(),

@@ -64,7 +64,13 @@ impl Reader {
                 // Another fetch of these records reports it again.
                 let _ = in_time(self.control.report_missing(object.id)).await;
             }
-            Err(error) => tracing::warn!(%error, "cannot read an index object"),
+            Err(error) => {
+                self.metrics
+                    .fetch
+                    .damaged_reads
+                    .add((error.kind() == StoreErrorKind::Corrupt).into());
+                tracing::warn!(%error, "cannot read an index object");
+            }
             Ok(_) => {}
         }
         Ok(listed?.into_iter().filter(|extent| extent.last_offset >= from).map(Arc::new).collect())

@@ -171,7 +171,8 @@ impl Sweeper {
                         minutes_left = left.as_secs() / 60,
                         "an object with records is missing from the store: restore it from the \
                          bucket's versions, or partitions that start with its records will skip \
-                         them permanently"
+                         them permanently. Records that an index object lists are not skipped: run \
+                         `ottla fsck`"
                     );
                 }
                 // It says nothing of the object.

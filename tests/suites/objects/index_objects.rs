@@ -142,6 +142,8 @@ async fn a_repair_rebuilds_a_lost_index_object_and_gives_up_only_what_a_lost_obj
     let mut bytes = fs::read(&index)?;
     bytes[OBJECT_HEADER_BYTES + 10] ^= 1;
     fs::write(&index, bytes)?;
+    let (status, _, complaints) = server.run_beside("fsck").await?;
+    ensure!(!status.success() && complaints.contains("--repair rebuilds it"), "{complaints}");
     let (status, _, complaints) = server.run_beside("fsck --repair").await?;
     ensure!(!status.success() && complaints.contains("skips 36 records"), "{complaints}");
     server.succeed("fsck --repair --yes").await?;
@@ -172,6 +174,26 @@ async fn a_repair_saves_the_intact_batches_of_a_pinned_object() -> Result<()> {
     left.remove(ROUND_RECORDS + 1);
     check_records(&server, 0, &left).await?;
     check_records(&server, 1, &offsets_from(0)).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_repair_forgets_a_missing_object_whose_listed_records_are_deleted() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("objects-pinned-deleted")?;
+    let server = indexed_server(&scratch).await?;
+    let oldest = live_objects(&server, "1").await?.remove(0);
+    fs::remove_file(file_of(&server, &oldest)?)?;
+    for partition in 0..2 {
+        let trim = format!("topic trim {TOPIC} --partition {partition} --to {ROUND_RECORDS} --yes");
+        server.succeed(&trim).await?;
+    }
+    let (status, table, complaints) = server.run_beside("fsck").await?;
+    ensure!(!status.success() && complaints.contains(&oldest), "{table}{complaints}");
+    server.succeed("fsck --repair").await?;
+    ensure!(!live_objects(&server, "1").await?.contains(&oldest));
+    check_records(&server, 1, &offsets_from(ROUND_RECORDS)).await?;
     scratch.done();
     Ok(())
 }

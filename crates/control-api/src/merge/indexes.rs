@@ -9,7 +9,7 @@ use super::{MergeAssignment, MergePlan, PlannedExtent, TopicLayout};
 /// An index object lists about this many extents at most, in 1 MB. The state machine replaces them with one command.
 pub const INDEX_EXTENTS_MAX: usize = 65_536;
 
-/// An indexed extent ends with the listed one that reaches this.
+/// The longest indexed extent.
 pub const INDEXED_EXTENT_BYTES: u64 = 1 << 30;
 
 /// The longest list. A fetch decodes all of it.
@@ -36,6 +36,7 @@ impl TopicLayout {
             let mut listed = 1;
             while listed < LISTED_EXTENTS_MAX
                 && let Some(joined) = extents.peek().and_then(|next| self.join(&extent, next))
+                && u64::from(joined.length) <= self.extent_bytes
             {
                 extents.next();
                 extent = joined;

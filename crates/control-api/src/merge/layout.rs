@@ -16,13 +16,16 @@ pub const LARGE_OBJECT_BYTES: u64 = 256 << 20;
 /// An extent that would exceed the size of an object by more begins the next one.
 pub const OUTPUT_EXCESS_BYTES: u64 = 8 << 20;
 
-/// A merged object ends with this number of extents. The state machine replaces those of one object at
+/// A merged object ends with this number of extents, or rarely one more. The state machine replaces those of one object at
 /// once, which takes a few milliseconds.
 pub const MERGED_OBJECT_EXTENTS: usize = 1_024;
 
 /// An extent of a merged object ends with the one that reaches this: a catch-up read takes some of them with one
 /// request. An extent that continues is [long](ExtentFlags::LONG).
 pub const MERGED_EXTENT_BYTES: u64 = 4 << 20;
+
+/// An object with this many extents has short partitions, which can fill it.
+const MANY_EXTENTS: usize = 16;
 
 /// The rules for the records of one topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,11 +101,17 @@ impl OutputLimit {
     ) -> bool {
         let is_large = self.0 > MERGED_OBJECT_BYTES;
         let finished = extents.last().filter(|last| is_large && last.partition != next.partition);
-        // The next partition is expected to be as long as the finished one.
-        let needed = finished.map_or(0, |last| u64::from(last.length).max(self.0 / 4));
+        // The next partition is expected to be as long as the finished one. Among few, that one may be an exception.
+        let needed_min = if extents.len() < MANY_EXTENTS { self.0 / 4 } else { 0 };
+        let needed = finished.map_or(0, |last| u64::from(last.length).max(needed_min));
         let enough = self.0.saturating_sub(needed);
         let exceeds = bytes > 0 && bytes + u64::from(next.length) > self.0 + OUTPUT_EXCESS_BYTES;
-        bytes >= enough || exceeds || extents.len() >= MERGED_OBJECT_EXTENTS
+        // A short extent is completed first. In two objects, it would look like two passes to the planner.
+        let continues = extents.last().is_some_and(|last| {
+            last.is_followed_by(&next.as_merged()) && u64::from(last.length) < MERGED_EXTENT_BYTES
+        });
+        let is_full = bytes >= enough || extents.len() >= MERGED_OBJECT_EXTENTS;
+        (is_full && !continues) || exceeds || extents.len() > MERGED_OBJECT_EXTENTS
     }
 }
 
@@ -111,6 +120,32 @@ mod tests {
     use ottla_model::{BytePosition, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
     use super::*;
+
+    #[test]
+    fn a_full_object_completes_its_last_extent_if_that_is_short() {
+        let next = PlannedExtent {
+            partition: PartitionId { topic: TopicId(1), index: PartitionIndex(0) },
+            base_offset: Offset(1),
+            last_offset: Offset(1),
+            max_timestamp: TimestampMs(0),
+            flags: ExtentFlags::FINAL_HEADERS,
+            input: 0,
+            position: BytePosition(0),
+            length: 1 << 20,
+        };
+        for (extents, mib, last_mib, ends) in [
+            (MERGED_OBJECT_EXTENTS, 10, 1, false),
+            (MERGED_OBJECT_EXTENTS + 1, 10, 1, true),
+            (20, 64, 1, false),
+            (20, 64, 4, true),
+            (20, 72, 1, true),
+        ] {
+            let last =
+                MergedExtent { base_offset: Offset(0), length: last_mib << 20, ..next.as_merged() };
+            let content = (&vec![last; extents][..], mib << 20);
+            assert_eq!(OutputLimit(MERGED_OBJECT_BYTES).ends_before(content, &next), ends);
+        }
+    }
 
     #[test]
     fn a_large_object_ends_before_a_partition_that_would_be_split() {
@@ -146,6 +181,12 @@ mod tests {
             };
             let found = OutputLimit(limit).ends_before((&[last], mib << 20), &next);
             assert_eq!(found, ends, "{mib} MiB, {last_mib} in the last extent");
+            let among_many = OutputLimit(limit).ends_before((&[last; 16], mib << 20), &next);
+            assert_eq!(
+                among_many,
+                ends && last_mib > 1,
+                "{mib} MiB, {last_mib} in the last extent"
+            );
         }
     }
 }

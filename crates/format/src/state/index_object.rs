@@ -1,9 +1,10 @@
 //! An index object in the state: the objects that it keeps alive.
 
-use ottla_model::ObjectId;
+use ottla_model::{ObjectId, TopicId};
 
 use crate::codec::{ByteReader, DecodeError, Result, put_varint};
 use crate::stored_value::StoredValue;
+use crate::wire_value::{WireValue, wire_struct};
 
 /// Marks the level of an index object.
 const INDEX: u8 = 0x80;
@@ -32,21 +33,46 @@ pub struct PinnedObject {
     pub bytes: u32,
 }
 
+/// The longest time that one list of a topic covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListSpan {
+    /// The topic.
+    pub topic: TopicId,
+    /// From the largest timestamp of the list's first extent to that of the whole list.
+    pub ms: u64,
+}
+
+wire_struct!(ListSpan { topic, ms });
+
 /// A live index object.
 ///
-/// `indexed bytes varint · list of (object varint, as the difference to the one before · bytes varint)`
+/// `indexed bytes varint · list of (object varint, as the difference to the one before · bytes varint)
+/// · list of (topic u128 · milliseconds varint)`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexObjectEntry {
     /// The lengths of the indexed extents that refer to it.
     pub indexed_bytes: u64,
     /// Ascending. They include the extents of deleted records, because the state does not know where those are.
     pub pinned: Vec<PinnedObject>,
+    /// Ascending by topic. They show when a retention has become too short for the lists.
+    pub spans: Vec<ListSpan>,
 }
 
 impl IndexObjectEntry {
     /// The bytes that it keeps alive in all objects.
     pub fn pinned_bytes(&self) -> u64 {
         self.pinned.iter().map(|pinned| u64::from(pinned.bytes)).sum()
+    }
+
+    /// The longest time that a list of a topic covers.
+    pub fn span_ms(&self, topic: TopicId) -> u64 {
+        let found = self.spans.binary_search_by_key(&topic, |span| span.topic);
+        found.map_or(0, |at| self.spans[at].ms)
+    }
+
+    /// The memory of its lists.
+    pub fn memory_bytes(&self) -> u64 {
+        (size_of_val(&self.pinned[..]) + size_of_val(&self.spans[..])) as u64
     }
 
     /// The bytes that it keeps alive in one object.
@@ -66,6 +92,7 @@ impl StoredValue for IndexObjectEntry {
             put_varint(out, u64::from(*bytes));
             previous = object.0;
         }
+        self.spans.put(out);
     }
 
     fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
@@ -84,6 +111,6 @@ impl StoredValue for IndexObjectEntry {
             };
             pinned.push(PinnedObject { object, bytes });
         }
-        Ok(Self { indexed_bytes, pinned })
+        Ok(Self { indexed_bytes, pinned, spans: WireValue::read(r, "spans of lists")? })
     }
 }

@@ -77,7 +77,9 @@ pub use extent::{
     LONG_INLINE_BYTES_MAX, inline_length_max,
 };
 pub use group::{GroupEntry, StoredOffset};
-pub use index_object::{IndexObjectEntry, PinnedObject, index_level, is_index_level, record_level};
+pub use index_object::{
+    IndexObjectEntry, ListSpan, PinnedObject, index_level, is_index_level, record_level,
+};
 pub use job::JobEntry;
 pub use key::KeyPart;
 pub use leader_moves::LeaderMovesEntry;

@@ -40,7 +40,7 @@ pub(super) fn remedy(kind: FaultKind) -> &'static str {
              restore`"
         }
         FaultKind::MissingObjects => {
-            "list them with `ottla fsck`, and put them back from a copy or an earlier version"
+            "list them with `ottla fsck`, and put them back from a copy or an earlier version; `ottla fsck --repair` rebuilds an index object"
         }
         FaultKind::SteppedAside => {
             "mend the cause, usually its access to the store; it returns by itself"

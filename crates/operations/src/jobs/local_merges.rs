@@ -21,6 +21,7 @@ pub(super) struct LocalMerges<'a> {
     /// Several ranges of a pass read the same object.
     inputs: BTreeSet<ObjectId>,
     total: MergeResult,
+    index_objects: u64,
     /// The errors about objects that were left out.
     failures: Vec<String>,
 }
@@ -34,7 +35,7 @@ impl<'a> LocalMerges<'a> {
             async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
         let lease = take_lease(access, JobId::MERGE, acquire).await?;
         let (unreadable, inputs, total, failures) = Default::default();
-        Ok(Self { access, lease, unreadable, inputs, total, failures })
+        Ok(Self { access, lease, unreadable, inputs, total, index_objects: 0, failures })
     }
 
     /// Does all work of a mode in the objects that exist now. Brokers write faster than small merges end.
@@ -52,7 +53,7 @@ impl<'a> LocalMerges<'a> {
             }
             let merging = Box::pin(merger.merge(&assigned, &mut self.lease));
             match progress::reading(&access.metrics, bytes_of_plan(&assigned.plan), merging).await {
-                Ok(_) if assigned.plan.work() != PlannedWork::Merge => {}
+                Ok(_) if assigned.plan.work() != PlannedWork::Merge => self.index_objects += 1,
                 Ok(merged) => {
                     self.inputs.extend(assigned.plan.inputs.iter().map(|input| input.id));
                     self.total.outputs += merged.outputs;
@@ -89,6 +90,7 @@ impl<'a> LocalMerges<'a> {
             merged_objects: self.inputs.len() as u64,
             new_objects: self.total.outputs,
             bytes: self.total.bytes,
+            index_objects: self.index_objects,
         }
     }
 }

@@ -54,6 +54,13 @@ pub struct MergeRun {
     pub new_objects: u64,
     /// The size of the new objects.
     pub bytes: u64,
+    /// Index objects that were written or opened.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub index_objects: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// The result of a sweep.

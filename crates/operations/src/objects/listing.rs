@@ -33,6 +33,11 @@ pub struct ObjectLine {
     pub extents: u32,
 }
 
+/// A live index object is needed as a whole.
+fn needed_bytes(object: &KnownObject) -> u64 {
+    if object.is_index() && object.extents > 0 { object.size } else { object.live_bytes }
+}
+
 /// Lists the objects that the control plane knows.
 ///
 /// # Errors
@@ -43,7 +48,7 @@ pub async fn list(access: &ControlAccess) -> Result<Vec<ObjectLine>, OperationEr
         level: record_level(object.level),
         is_index: object.is_index(),
         bytes: object.size,
-        needed_bytes: object.live_bytes,
+        needed_bytes: needed_bytes(&object),
         extents: object.extents,
     };
     Ok(access.objects().await?.into_iter().map(line).collect())
@@ -69,7 +74,7 @@ impl LevelLine {
     fn add(&mut self, object: &KnownObject) {
         self.objects += 1;
         self.bytes += object.size;
-        self.needed_bytes += object.live_bytes;
+        self.needed_bytes += needed_bytes(object);
         self.extents += u64::from(object.extents);
     }
 }
@@ -238,7 +243,15 @@ pub async fn verify(
     for objects in pages(&objects) {
         let objects = objects.iter().map(|object| object.id).collect();
         let found = find_object_extents(access, &objects).await?;
-        broken.extend(found.broken.into_iter().map(|index| (index.object.id, index.reason)));
+        broken.extend(found.broken.into_iter().map(|index| {
+            (
+                index.object.id,
+                format!(
+                    "the records that an index object lists were not verified: {}",
+                    index.reason
+                ),
+            )
+        }));
         let mut plan = found.plan;
         done.extents += plan.extents.len();
         let bytes = bytes_of_plan(&plan);

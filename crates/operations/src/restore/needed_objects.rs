@@ -141,10 +141,10 @@ pub fn records_in(state: &State, objects: &[NeededObject], max: usize) -> Vec<St
         Some(match (extent.is_indexed(), objects.contains(&object.id)) {
             (false, _) => format!("{records} in {name}"),
             (true, true) => {
-                format!("{records} until `ottla fsck --repair` rebuilds their index object {name}")
+                format!("the lists of {records} (their index object {name} can be rebuilt)")
             }
             (true, false) => {
-                format!("perhaps some of the {records}, which the index object {name} lists")
+                format!("some or none of the {records} (listed by {name})")
             }
         })
     };

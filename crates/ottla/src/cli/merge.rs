@@ -54,8 +54,15 @@ pub fn run_merge(command: MergeCommand) -> Result<(), Failure> {
     }
 }
 
-fn run_text(MergeRun { merged_objects, new_objects, bytes }: &MergeRun) -> String {
-    format!("{merged_objects} objects were merged into {new_objects}, {}\n", human_bytes(*bytes))
+fn run_text(MergeRun { merged_objects, new_objects, bytes, index_objects }: &MergeRun) -> String {
+    let merged = format!(
+        "{merged_objects} objects were merged into {new_objects}, {}\n",
+        human_bytes(*bytes)
+    );
+    match index_objects {
+        0 => merged,
+        _ => format!("{merged}{index_objects} index objects were written or opened\n"),
+    }
 }
 
 async fn status(access: &ControlAccess, output: OutputFormat) -> Result<(), Failure> {

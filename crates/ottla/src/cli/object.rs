@@ -221,7 +221,7 @@ fn inspection_text(report: &ObjectReport) -> String {
         let objects = index.objects.len();
         let content =
             format!("an index object: {lists} lists with {extents} extents in {objects} objects");
-        return format!("{}\n{content}\n", table(&head));
+        return format!("{}\n{content}:\n{}\n", table(&head), index.objects.join("\n"));
     }
     let heads =
         ["TOPIC-ID", ">PARTITION", ">POSITION", ">SIZE", ">BATCHES", ">RECORDS", ">PRODUCERS"];

@@ -3,10 +3,12 @@
 //! Neither command moves a record, so watchers learn nothing: what they know stays true. An indexed extent covers exactly
 //! the offsets of its list (I-DENSE), and its index object pins the objects of the list (I-LIVE).
 
+use std::collections::BTreeMap;
+
 use ottla_format::command::{CommitOutput, Fenced, MergeOutcome, OpenIndex, OpenedList};
 use ottla_format::object::ListedExtent;
-use ottla_format::state::{ExtentEntry, ObjectEntry, ObjectStatus, index_level};
-use ottla_model::{ObjectId, ObjectName};
+use ottla_format::state::{ExtentEntry, ListSpan, ObjectEntry, ObjectStatus, index_level};
+use ottla_model::{ObjectId, ObjectName, TopicId};
 
 use super::partitions::entry;
 use crate::State;
@@ -31,6 +33,7 @@ impl State {
         inputs.retain(|id| objects.get(*id).is_some_and(ObjectEntry::can_be_pinned));
         let is_input = |object| inputs.binary_search(&object).is_ok();
         let mut listed = ExtentsByObject::default();
+        let mut spans: BTreeMap<TopicId, u64> = BTreeMap::new();
         let mut extents = 0;
         for merged in &commit.extents {
             let indexed = entry(merged, index);
@@ -40,6 +43,10 @@ impl State {
             });
             if let Some(replaced) = replaced {
                 listed.add(&replaced);
+                let began =
+                    replaced.first().map_or(indexed.max_timestamp, |first| first.max_timestamp);
+                let span = spans.entry(merged.partition.topic).or_default();
+                *span = began.0.abs_diff(indexed.max_timestamp.0).max(*span);
                 extents += 1;
             }
         }
@@ -55,7 +62,8 @@ impl State {
         };
         objects.insert(index, object, tracker);
         if extents > 0 {
-            objects.pin(index, &listed, tracker);
+            let spans = spans.into_iter().map(|(topic, ms)| ListSpan { topic, ms });
+            objects.pin(index, &listed, spans.collect(), tracker);
         }
         Ok(MergeOutcome::Committed { extents })
     }

@@ -17,7 +17,7 @@ use crate::change_tracker::ChangeTracker;
 #[derive(Clone, Debug, Default)]
 pub struct IndexObjects {
     entries: OrdMap<ObjectId, Arc<IndexObjectEntry>>,
-    pins: u64,
+    memory_bytes: u64,
 }
 
 impl IndexObjects {
@@ -31,9 +31,9 @@ impl IndexObjects {
         self.entries.iter().map(|(index, entry)| (*index, entry.as_ref()))
     }
 
-    /// The number of all pins.
-    pub fn pins(&self) -> u64 {
-        self.pins
+    /// The memory of the lists in all entries.
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory_bytes
     }
 
     /// The index objects that pin each of these objects. An object without a pin is left out.
@@ -72,12 +72,12 @@ impl IndexObjects {
     ) -> Option<IndexObjectEntry> {
         let entry = Arc::unwrap_or_clone(self.entries.remove(&index)?);
         tracker.removed(StateKey::IndexObject(index.0), &entry);
-        self.pins -= entry.pinned.len() as u64;
+        self.memory_bytes -= entry.memory_bytes();
         Some(entry)
     }
 
     pub(super) fn load(&mut self, index: ObjectId, entry: IndexObjectEntry) {
-        self.pins += entry.pinned.len() as u64;
+        self.memory_bytes += entry.memory_bytes();
         self.entries.insert(index, Arc::new(entry));
     }
 }

@@ -4,14 +4,12 @@ use super::*;
 use crate::view::ObjectRange;
 use crate::{ExtentPages, LocateExtents};
 
-pub(super) fn queries() -> [Query; 2] {
+pub(super) fn queries() -> [Query; 4] {
     let find = FindExtents { partition: PARTITION, from: Offset(7), max_bytes: 1 << 20 };
-    [None, Some(AppliedIndex(300))]
-        .map(|applied| Query::LocateExtents(LocateExtents { applied, finds: vec![find; 2] }))
-}
-
-pub(super) fn index_queries() -> [Query; 2] {
+    let locate = |applied| Query::LocateExtents(LocateExtents { applied, finds: vec![find; 2] });
     [
+        locate(None),
+        locate(Some(AppliedIndex(300))),
         Query::ExtentsAndIndexesIn(vec![ObjectId(300), ObjectId(7)]),
         Query::PinnedObjects(ObjectId(300)),
     ]

@@ -136,9 +136,7 @@ fn queries() -> Vec<Query> {
     .chain(documents::queries())
     .chain([mirrors::queries(), namespace_limits::queries()].concat())
     .chain([Query::TableLanes])
-    .chain(
-        [inline::queries(), locating::queries().into(), locating::index_queries().into()].concat(),
-    )
+    .chain([inline::queries(), locating::queries().into()].concat())
     .collect::<Vec<_>>()
 }
 

@@ -444,7 +444,11 @@ fn index_samples() -> [StateRecord; 2] {
         StateRecord::Extents(partition, Offset(300), vec![indexed]),
         StateRecord::IndexObject(
             1_000,
-            IndexObjectEntry { indexed_bytes: 2_000_000, pinned: pinned.into() },
+            IndexObjectEntry {
+                indexed_bytes: 2_000_000,
+                pinned: pinned.into(),
+                spans: vec![ListSpan { topic: partition.topic, ms: 3_600_000 }],
+            },
         ),
     ]
 }

@@ -3,7 +3,7 @@
 //! 1. The objects in the bucket are listed, and those of the control plane after them. So no object that is
 //!    written meanwhile looks lost.
 //! 2. Each object in the bucket is classified by its name, and each object with records is looked for.
-//! 3. The records in objects that are missing or have another length are read; with `--deep`, those in all
+//! 3. Every index object is read. The records in objects that are missing or have another length are read; with `--deep`, those in all
 //!    objects, and the index of each. Every checksum is verified, and every offset. Of a damaged extent, only
 //!    the records that a repair cannot save count as lost.
 //! 4. With `--deep`, the extents of each partition must follow each other without a gap.
@@ -29,7 +29,7 @@ use crate::access::ClusterAccess;
 use crate::bucket_settings::BucketSettings;
 use crate::error::OperationError;
 use crate::lost_extents::{LostExtents, find_lost_extents};
-use crate::object_extents::BrokenIndex;
+use crate::object_extents::{BrokenIndex, extents_and_indexes_in};
 use crate::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
 use crate::progress::{self, StepUnit};
 
@@ -67,7 +67,7 @@ pub async fn check_with(
         .filter(|object| object.extents > 0)
         .filter(|object| {
             let is_as_listed = listing.sizes.get(&object.name) == Some(&object.size);
-            deep || !is_as_listed || doubted.contains(&object.id)
+            deep || !is_as_listed || object.is_index() || doubted.contains(&object.id)
         })
         .collect();
     let damaged = find_damage(access, &suspects, deep, &mut findings).await?;
@@ -84,6 +84,7 @@ pub async fn check_with(
         findings.wrong_length.contains(&object.name) && !lost.contains(&object.name.to_string())
     });
     findings.unsound.extend(has_wrong_length);
+    findings.unsound.extend(findings.pinned.iter().filter(|_| findings.broken.is_empty()));
     findings.unsound.sort_by_key(|object| object.id);
     findings.unsound.dedup();
     if let Some(controller) = &access.stopped {
@@ -125,8 +126,12 @@ async fn find_damage(
     let of_indexes = findings.broken.iter().map(|index| index.object.name);
     let needed: BTreeSet<ObjectName> =
         damage.iter().map(|(name, _)| *name).chain(of_indexes).collect();
-    // The lists of a broken index object may need any of them.
-    findings.missing.retain(|name| needed.contains(name) || !findings.broken.is_empty());
+    let unneeded: BTreeSet<&ObjectName> =
+        findings.missing.iter().filter(|name| !needed.contains(name)).collect();
+    let unneeded = suspects.iter().filter(|object| unneeded.contains(&object.name));
+    findings.pinned = still_pinned(access, unneeded.copied().collect()).await?;
+    let pinned: BTreeSet<ObjectName> = findings.pinned.iter().map(|object| object.name).collect();
+    findings.missing.retain(|name| needed.contains(name) || pinned.contains(name));
     // The state of a stopped node is checked as a whole.
     let gaps = if deep && access.stopped.is_none() {
         find_gaps(&*access.control, &seen).await?
@@ -159,6 +164,19 @@ async fn find_damage(
         format!("{topic}-{index} has no extent with the offsets {first} to {last}")
     }));
     Ok(plans)
+}
+
+/// Those of these objects that an index object pins, and so keeps live.
+async fn still_pinned(
+    access: &ClusterAccess,
+    objects: Vec<KnownObject>,
+) -> Result<Vec<KnownObject>, OperationError> {
+    let mut pinned = Vec::new();
+    for object in objects.into_iter().filter(|object| object.level > 0 && !object.is_index()) {
+        let plan = extents_and_indexes_in(access, &[object.id].into()).await?;
+        pinned.extend(plan.extents.iter().any(PlannedExtent::is_indexed).then_some(object));
+    }
+    Ok(pinned)
 }
 
 /// The name of a topic; its id when it has none any more.
@@ -236,6 +254,8 @@ pub struct Findings {
     unchecked: Vec<String>,
     /// Objects that a repair writes anew: their records can be read, and something else is wrong.
     pub unsound: Vec<KnownObject>,
+    /// Missing objects that index objects keep live, although no record is known to be lost with them.
+    pinned: Vec<KnownObject>,
     /// Index objects that a repair rebuilds. The records in their lists are not checked.
     pub broken: Vec<BrokenIndex>,
     /// The bucket's own settings. The caller of [`check`] reads them.
@@ -389,7 +409,7 @@ impl Findings {
         list(salvageable, &mut errors);
         let broken = self.broken.iter().map(|BrokenIndex { object, reason }| {
             format!(
-                "the index object {} cannot be read, and --repair rebuilds it: {reason}",
+                "the index object {} cannot be read, so its records are not checked or counted as lost; --repair rebuilds it: {reason}",
                 object.name
             )
         });

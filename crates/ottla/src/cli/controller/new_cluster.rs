@@ -177,7 +177,7 @@ fn text(found: &OldState) -> String {
     if !missing.is_empty() {
         text.push_str("\nMissing records (the list may be incomplete):\n");
         missing.iter().for_each(|line| text.push_str(&format!("{line}\n")));
-        text.push_str("Run `ottla fsck --repair` so that consumers skip these records.\n");
+        text.push_str("Run `ottla fsck --repair` so that consumers skip these records. It also rebuilds index objects.\n");
     }
     text
 }

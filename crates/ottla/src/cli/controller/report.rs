@@ -110,7 +110,7 @@ pub fn restore_text(
         ));
     }
     if gaps.missing_objects > 0 {
-        text.push_str("Run `ottla fsck --repair` so that consumers skip the missing records.\n");
+        text.push_str("Run `ottla fsck --repair` so that consumers skip the missing records. It also rebuilds index objects.\n");
     }
     text.push_str(&lost_changes_text(*archived_up_to, gaps));
     text.push_str(&Losses::new(aborted).text(

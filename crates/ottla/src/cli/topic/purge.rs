@@ -83,7 +83,7 @@ pub fn purge(PurgeArgs { names, args }: &PurgeArgs) -> Result<(), Failure> {
 }
 
 fn run_text(run: &PurgeRun) -> String {
-    let MergeRun { merged_objects, new_objects, bytes } = run.rewrites;
+    let MergeRun { merged_objects, new_objects, bytes, .. } = run.rewrites;
     let mut lines = Vec::new();
     for name in &run.absent_topics {
         lines.push(format!("There is no topic {name:?}. The purge covers it if it was deleted."));

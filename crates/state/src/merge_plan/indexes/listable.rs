@@ -11,6 +11,7 @@ use ottla_format::command::MergedExtent;
 use ottla_format::state::ExtentEntry;
 use ottla_model::{BytePosition, PartitionId, StorageClass};
 
+use super::PINNED_PER_DEAD_BYTE;
 use crate::ages::ClockObservations;
 use crate::merge_plan::MergePlanner;
 use crate::merge_plan::content::{long_extent_bytes, retention_class, segment_ms};
@@ -96,6 +97,20 @@ impl<'a> ListablePartition<'a> {
 
     pub fn may_have(&self, class: IndexClass) -> bool {
         self.rules.layout.retention_class == class.retention
+    }
+
+    /// The first extent, if it is indexed and keeps too much from going. Either a trim has cut a good part of it, or the
+    /// topic's retention has become too short for its list.
+    pub fn blocking_front(&self) -> Option<&'a ExtentEntry> {
+        let planner = self.rules.planner;
+        let front = self.partition.extents().iter().next().filter(|front| front.is_indexed())?;
+        let index = front.object().filter(|index| planner.is_free(*index))?;
+        let span_ms = planner.state.objects.index_objects().get(index)?.span_ms(self.id.topic);
+        let trimmed = self.partition.log_start.0.abs_diff(front.base_offset.0);
+        let is_blocking = trimmed > u64::from(front.last_offset_delta) / PINNED_PER_DEAD_BYTE
+            || span_ms > self.rules.layout.segment_ms.unsigned_abs()
+            || front.length() > self.rules.layout.extent_bytes;
+        is_blocking.then_some(front)
     }
 
     /// The lists that would save an extent or more, in the order of their offsets.

@@ -5,7 +5,7 @@
 //!
 //! A *survey* has three phases:
 //!
-//! 1. It opens a few index objects that pin many bytes of deleted records.
+//! 1. It opens a few index objects that keep deleted or expired records in the bucket.
 //! 2. A census counts the extents that lists would save.
 //! 3. If that is enough, a pass writes index objects, each for a range of partitions. All partitions take part, so that few
 //!    index objects pin the same object.
@@ -44,7 +44,7 @@ const PARTITIONS_PER_INDEX: usize = 128;
 /// An index object is opened when one of so many pinned bytes is deleted.
 const PINNED_PER_DEAD_BYTE: u64 = 8;
 
-/// The index objects that one survey opens for that reason. Its pass lists their extents again.
+/// The index objects that one survey opens. Its pass lists their extents again.
 const OPENINGS_MAX: usize = 8;
 
 /// The surveys of one leader's term.
@@ -108,7 +108,8 @@ impl IndexSurvey {
         let mut assigned = None;
         self.phase = match self.phase.take()? {
             IndexPhase::Opening(left) => {
-                assigned = planner.wasteful_index().filter(|_| left > 0).map(Into::into);
+                let opening = planner.wasteful_index().or_else(|| planner.blocking_fronts(clocks));
+                assigned = opening.filter(|_| left > 0).map(Into::into);
                 match assigned {
                     Some(_) => Some(IndexPhase::Opening(left - 1)),
                     None => IndexCensus::begin(planner.state).map(IndexPhase::Census),
@@ -229,6 +230,15 @@ impl IndexPass {
 }
 
 impl MergePlanner<'_> {
+    /// The plan that opens the first extents of partitions which keep too much from going, as far as one index object has them.
+    fn blocking_fronts(self, clocks: &ClockObservations) -> Option<MergePlan> {
+        self.state.objects.index_objects().iter().next()?;
+        let partitions = listable_partitions(self, clocks, FIRST_PARTITION);
+        let fronts =
+            partitions.filter_map(|listable| Some((listable.id, listable.blocking_front()?)));
+        self.state.opening_of(&fronts.collect::<Vec<_>>())
+    }
+
     /// The plan that opens the oldest index object that pins much in vain. Its objects may turn out half dead, and keep
     /// their extents in the state until they are rewritten. So those that are known to be half dead go first.
     fn wasteful_index(self) -> Option<MergePlan> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::ExtentTotals;
-use ottla_format::state::{ExtentEntry, IndexObjectEntry, ObjectEntry, PinnedObject};
+use ottla_format::state::{ExtentEntry, IndexObjectEntry, ListSpan, ObjectEntry, PinnedObject};
 use ottla_model::ObjectId;
 
 use super::Objects;
@@ -38,6 +38,7 @@ impl Objects {
         &mut self,
         index: ObjectId,
         listed: &ExtentsByObject,
+        spans: Vec<ListSpan>,
         tracker: &mut ChangeTracker,
     ) {
         let mut pinned = Vec::with_capacity(listed.0.len());
@@ -47,7 +48,11 @@ impl Objects {
             self.change(object, tracker, |entry| entry.references -= totals.extents as u32 - 1);
         }
         let indexed_bytes = listed.0.values().map(|totals| totals.bytes).sum();
-        self.index_objects.insert(index, IndexObjectEntry { indexed_bytes, pinned }, tracker);
+        self.index_objects.insert(
+            index,
+            IndexObjectEntry { indexed_bytes, pinned, spans },
+            tracker,
+        );
     }
 
     /// Counts extents that are in their partitions again, instead of their pins.

@@ -253,15 +253,18 @@ fn retention_frees_the_pinned_objects_without_an_opening_and_is_late_by_a_small_
     cluster.fixture.apply(CommandBody::Tick);
     let trims = cluster.fixture.state.expired_records(None, usize::MAX).trims;
     cluster.fixture.apply(CommandBody::TrimPartitions(trims));
-    assert_eq!((cluster.live_objects().len(), cluster.fixture.state.size().lists.pins), (0, 0));
+    assert_eq!(
+        (cluster.live_objects().len(), cluster.fixture.state.size().lists.index_bytes),
+        (0, 0)
+    );
 }
 
 #[test]
 fn a_deletion_within_a_list_is_purged_by_its_own_deadline() {
-    for log_start in [15, 20, 80] {
+    for log_start in [5, 15, 20, 80] {
         let mut cluster = indexed_cluster();
         cluster.fixture.trim(partition(6, 3), log_start).unwrap();
-        assert_eq!(cluster.after(11 * HOUR_MS), []);
+        assert!(!cluster.after(11 * HOUR_MS).contains(&PlannedWork::Merge));
         assert_eq!(cluster.fixture.state.merge_backlog().purge_age_ms / HOUR_MS, 11);
         let work = cluster.after(HOUR_MS);
         assert_eq!(work[0], PlannedWork::OpenIndex);
@@ -272,6 +275,35 @@ fn a_deletion_within_a_list_is_purged_by_its_own_deadline() {
         assert_eq!(bytes, kept * u64::from(EXTENT_BYTES));
         cluster.after(0);
         assert!(cluster.extents() <= 20, "the rest is listed again");
+    }
+}
+
+#[test]
+fn trims_within_lists_free_their_objects_at_once() {
+    let mut cluster = indexed_cluster();
+    for id in TOPICS.iter().flat_map(|topic| (0..WIDTH).map(|index| partition(*topic, index))) {
+        cluster.fixture.trim(id, 70).unwrap();
+    }
+    assert_eq!(cluster.after(0), [PlannedWork::OpenIndex]);
+    assert_eq!(cluster.live_objects().len(), 1);
+}
+
+#[test]
+fn a_shorter_retention_reaches_the_records_within_a_list() {
+    let two_hours = (2 * HOUR_MS).to_string();
+    for config in [("retention.ms", &*two_hours), ("retention.bytes", "4000000")] {
+        let mut cluster = IndexingCluster::new(16);
+        TOPICS.iter().for_each(|topic| cluster.configure(*topic, &[("retention.ms", "-1")]));
+        for _ in 0..8 {
+            cluster.fixture.time += HOUR_MS;
+            cluster.write(1);
+        }
+        assert_eq!(cluster.after(0), [PlannedWork::WriteIndex]);
+        cluster.configure(6, &[config]);
+        assert_eq!(cluster.after(0)[0], PlannedWork::OpenIndex);
+        let trims = cluster.fixture.state.expired_records(None, usize::MAX).trims;
+        assert!(trims.iter().all(|trim| trim.log_start == Offset(60)), "{trims:?}");
+        assert_eq!((trims.len(), cluster.after(0)), (WIDTH as usize, vec![]), "{config:?}");
     }
 }
 

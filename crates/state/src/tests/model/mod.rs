@@ -191,11 +191,6 @@ impl Model {
             CommandBody::CommitOutput(CommitOutput { job, output }) => {
                 CommandReply::MergeCommitted(self.merge(*job, output, &output.inputs))
             }
-            CommandBody::FinishMerge(_)
-            | CommandBody::CommitIndex(_)
-            | CommandBody::OpenIndex(_) => {
-                unreachable!("key compaction and index objects have their models in other tests")
-            }
             CommandBody::CommitMove(merge) => {
                 CommandReply::MergeCommitted(self.merge(JobId::MOVE, merge, &[ObjectId(INLINE)]))
             }
@@ -257,6 +252,9 @@ impl Model {
             | CommandBody::AppendCopies(_)
             | CommandBody::ChangeMirror(_)
             | CommandBody::ChangeJob(_)
+            | CommandBody::FinishMerge(_)
+            | CommandBody::CommitIndex(_)
+            | CommandBody::OpenIndex(_)
             | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
             }
