@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ExtentBytes, ObjectRange, ObjectRef};
-use ottla_format::object::{ExtentIndex, IndexedObject, ListedExtent};
+use ottla_format::command::ListedExtent;
+use ottla_format::object::{ExtentIndex, IndexedObject};
 use ottla_model::{BytePosition, ClusterId};
 use ottla_object_io::{ReadCause, Store, StoreError, keys};
 

@@ -12,10 +12,9 @@ use ottla_control_plane::state::merge_plan::{EXTENTS_MAX, INPUTS_MIN, MergeSched
 use ottla_format::command::{
     AcquireLease, ChangeEntityConfigs, Command, CommandBody, CommandReply, CommitBatch,
     CommitMerge, CommitObject, CommitObjects, CommitOutput, CreateTopic, EntityKind, ForgetObjects,
-    MergeOutcome, MergedExtent, OpenIndex, OpenedList, RegisterBroker,
+    ListedExtent, MergeOutcome, MergedExtent, OpenIndex, OpenedList, RegisterBroker,
 };
 use ottla_format::feature_level::INDEX_OBJECTS_FROM;
-use ottla_format::object::ListedExtent;
 use ottla_format::state::ObjectEntry;
 use ottla_model::{
     AppliedIndex, Attempt, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,

@@ -1,8 +1,8 @@
 //! Writing and opening index objects. Neither reads a record.
 
 use ottla_control_api::{MergeAssignment, MergePlan, PlannedExtent, retry};
-use ottla_format::command::{CommitMerge, MergedExtent, OpenIndex, OpenedList};
-use ottla_format::object::{ExtentIndexEncoder, IndexedObject, ListedExtent, ObjectHeader};
+use ottla_format::command::{CommitMerge, ListedExtent, MergedExtent, OpenIndex, OpenedList};
+use ottla_format::object::{ExtentIndexEncoder, IndexedObject, ObjectHeader};
 use ottla_model::{ObjectId, ObjectOrigin};
 use ottla_object_io::{Payload, ReadCause, StoreError};
 use tokio::sync::Semaphore;

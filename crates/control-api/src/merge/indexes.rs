@@ -1,7 +1,6 @@
 //! The rules by which extents become the lists of an index object.
 
-use ottla_format::command::MergedExtent;
-use ottla_format::object::ListedExtent;
+use ottla_format::command::{ListedExtent, MergedExtent};
 use ottla_model::{ExtentFlags, ObjectId};
 
 use super::{MergeAssignment, MergePlan, PlannedExtent, TopicLayout};

@@ -7,8 +7,8 @@ use ottla_model::{
 
 use super::field::{CommandField, ListedField};
 use super::jobs::{put_object_ids, read_object_ids};
+use super::lists::{ListedExtent, put_list, read_list};
 use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_varint, put_zigzag};
-use crate::object::{ListedExtent, put_list, read_list};
 use crate::wire_value::{WireValue, wire_struct};
 
 /// See [`CommandBody::CommitMerge`](super::CommandBody::CommitMerge).
@@ -227,7 +227,7 @@ pub struct OpenedList {
     pub extents: Vec<ListedExtent>,
 }
 
-/// `partition · list`, as in an [index object](crate::object::ExtentIndex)
+/// `partition · list` of [`ListedExtent`]
 impl CommandField for OpenedList {
     fn encode(&self, out: &mut Vec<u8>) {
         self.partition.encode(out);

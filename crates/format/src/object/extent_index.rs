@@ -1,4 +1,4 @@
-//! An index object: lists of extents in other objects. Each list belongs to one [indexed](ExtentFlags::INDEXED) extent.
+//! An index object: lists of extents in other objects. Each list belongs to one [indexed](ottla_model::ExtentFlags::INDEXED) extent.
 //!
 //! It has the header, the footer and the trailer of a merged object. Its data is one run, of no topic:
 //!
@@ -7,17 +7,9 @@
 //!  4  u16    version: 1
 //!  6         object count varint
 //!            object × count, ascending:  number varint · name · size varint
-//!            lists, to the end of the run
+//!            lists of [`ListedExtent`], to the end of the run
 //!
 //! name       origin u8: 1 · job varint · nonce varint · output varint · attempt varint
-//! list       base offset zigzag · extent count varint
-//!            extent × count:
-//!              last less base    varint  the extent begins where the one before ends
-//!              max timestamp     zigzag  as the difference to the one before
-//!              flags             u8
-//!              object            zigzag  its number, as the difference to the one before
-//!              position          varint
-//!              length            varint
 //! ```
 //!
 //! A list names no partition. Its indexed extent can therefore move to another topic, as any extent can.
@@ -25,17 +17,14 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use ottla_model::{
-    BytePosition, ExtentFlags, ObjectId, ObjectName, Offset, PartitionId, PartitionIndex,
-    TimestampMs,
-};
+use ottla_model::{BytePosition, ObjectId, ObjectName, PartitionId, PartitionIndex};
 
 use super::{
     BATCH_CRC_FROM, BatchSummary, NO_TOPIC, OBJECT_HEADER_BYTES, ObjectEncoder, ObjectHeader,
     bad_magic, decode_all_runs, invalid,
 };
-use crate::codec::{ByteReader, DecodeError, Result, put_varint, put_zigzag};
-use crate::state::{ExtentEntry, ExtentLocation};
+use crate::codec::{ByteReader, DecodeError, Result};
+use crate::command::{ListedExtent, put_list, read_list};
 use crate::wire_value::{WireValue, wire_struct};
 
 /// The partition of the run.
@@ -43,9 +32,6 @@ const PARTITION: PartitionId = PartitionId { topic: NO_TOPIC, index: PartitionIn
 
 const MAGIC: [u8; 4] = *b"OTXI";
 const VERSION: u16 = 1;
-
-/// The fewest bytes of an extent in a list.
-const EXTENT_BYTES_MIN: usize = 6;
 
 /// An object that the lists of an index name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,99 +45,6 @@ pub struct IndexedObject {
 }
 
 wire_struct!(IndexedObject { id, name, size });
-
-/// An extent in a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ListedExtent {
-    /// Offset of its first record.
-    pub base_offset: Offset,
-    /// Offset of its last record, less that of its first.
-    pub last_offset_delta: u32,
-    /// The largest timestamp of its records.
-    pub max_timestamp: TimestampMs,
-    /// Properties of all its batches. It is not indexed itself.
-    pub flags: ExtentFlags,
-    /// Its object.
-    pub object: ObjectId,
-    /// First byte in the object.
-    pub position: BytePosition,
-    /// Length in bytes; not 0.
-    pub length: u32,
-}
-
-impl ListedExtent {
-    /// Offset of its last record.
-    pub fn last_offset(&self) -> Offset {
-        self.base_offset.plus(i64::from(self.last_offset_delta))
-    }
-
-    /// The same extent in the state.
-    pub fn entry(&self) -> ExtentEntry {
-        let Self { base_offset, last_offset_delta, max_timestamp, flags, object, position, length } =
-            *self;
-        let location = ExtentLocation::Object { object, position, length };
-        ExtentEntry { base_offset, last_offset_delta, max_timestamp, flags, location }
-    }
-}
-
-/// Appends a list of extents, which follow each other without a gap.
-///
-/// # Panics
-/// When the list is empty.
-pub(crate) fn put_list(out: &mut Vec<u8>, extents: &[ListedExtent]) {
-    put_zigzag(out, extents.first().expect("a list has an extent").base_offset.0);
-    put_varint(out, extents.len() as u64);
-    let mut time: i64 = 0;
-    let mut object: u64 = 0;
-    for extent in extents {
-        put_varint(out, u64::from(extent.last_offset_delta));
-        put_zigzag(out, extent.max_timestamp.0.wrapping_sub(time));
-        out.push(extent.flags.bits());
-        put_zigzag(out, extent.object.0.wrapping_sub(object).cast_signed());
-        put_varint(out, extent.position.0);
-        put_varint(out, u64::from(extent.length));
-        time = extent.max_timestamp.0;
-        object = extent.object.0;
-    }
-}
-
-/// Reads a list. It has at least one extent.
-pub(crate) fn read_list(r: &mut ByteReader<'_>) -> Result<Vec<ListedExtent>> {
-    let mut next = r.zigzag("listed base offset")?;
-    let count = r.count(EXTENT_BYTES_MIN, "listed extent count")?;
-    if count == 0 {
-        return Err(invalid("listed extent count", 0));
-    }
-    let mut extents = Vec::with_capacity(count);
-    let mut time: i64 = 0;
-    let mut object: u64 = 0;
-    for _ in 0..count {
-        let base_offset = Offset(next);
-        let last_offset_delta: u32 = r.narrow("listed last offset")?;
-        let end = next.checked_add(i64::from(last_offset_delta) + 1);
-        next = end.ok_or_else(|| invalid("listed last offset", last_offset_delta))?;
-        time = time.wrapping_add(r.zigzag("listed max timestamp")?);
-        let flags = ExtentFlags::read(r, "listed flags")?;
-        object = object.wrapping_add_signed(r.zigzag("listed object")?);
-        let position = BytePosition(r.varint("listed position")?);
-        let length: u32 = r.narrow("listed length")?;
-        if flags.contains(ExtentFlags::INDEXED) {
-            return Err(invalid("listed flags", flags.bits()));
-        } else if length == 0 || position.0.checked_add(length.into()).is_none() {
-            return Err(invalid("listed length", length));
-        }
-        extents.push(ListedExtent {
-            base_offset,
-            last_offset_delta,
-            max_timestamp: TimestampMs(time),
-            flags,
-            object: ObjectId(object),
-            position,
-            length,
-        });
-    }
-    Ok(extents)
-}
 
 /// Builds an index object.
 #[derive(Debug)]
@@ -249,35 +142,15 @@ impl ExtentIndex {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use ottla_model::{Attempt, ClusterId, JobId, JobOutput, LeaseNonce};
 
     use super::*;
+    use crate::command::sample_list as list;
     use crate::object::decode_object;
 
     fn name(output: u32) -> ObjectName {
         ObjectName::merged(JobId::MERGE, LeaseNonce(0xfeed_face), JobOutput(output), Attempt(0))
-    }
-
-    /// Extents in the objects 900 and 7, of which the second is long and older.
-    pub(crate) fn list(base_offset: i64) -> Vec<ListedExtent> {
-        let first = ListedExtent {
-            base_offset: Offset(base_offset),
-            last_offset_delta: 99,
-            max_timestamp: TimestampMs(1_700_000_000_000),
-            flags: ExtentFlags::FINAL_HEADERS,
-            object: ObjectId(900),
-            position: BytePosition(60),
-            length: 2_000_000,
-        };
-        let second = ListedExtent {
-            base_offset: Offset(base_offset + 100),
-            max_timestamp: TimestampMs::NONE,
-            flags: first.flags.with(ExtentFlags::LONG),
-            object: ObjectId(7),
-            ..first
-        };
-        vec![first, second]
     }
 
     fn sample() -> (Bytes, [BytePosition; 2]) {

@@ -61,10 +61,7 @@ use ottla_model::{
 
 use crate::checksum::crc32c_join;
 use crate::codec::{ByteReader, DecodeError, Result, check_crc, put_varint};
-#[cfg(test)]
-pub(crate) use extent_index::tests::list as sample_list;
-pub use extent_index::{ExtentIndex, ExtentIndexEncoder, IndexedObject, ListedExtent};
-pub(crate) use extent_index::{put_list, read_list};
+pub use extent_index::{ExtentIndex, ExtentIndexEncoder, IndexedObject};
 pub use header::{OBJECT_HEADER_BYTES, ObjectHeader};
 pub use time_index::{TimeIndex, TimeIndexEntry};
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, TimestampMs};
 
 use crate::codec::{ByteReader, DecodeError, Result, put_bytes, put_varint, put_zigzag};
+use crate::command::ListedExtent;
 use crate::feature_level::{FeatureLevel, LONG_INLINE_FROM};
 use crate::stored_value::{StoredValue, put_value};
 
@@ -113,6 +114,22 @@ impl ExtentEntry {
     /// Appends the entry's bytes.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_value(out, self);
+    }
+}
+
+impl From<&ListedExtent> for ExtentEntry {
+    fn from(listed: &ListedExtent) -> Self {
+        let ListedExtent {
+            base_offset,
+            last_offset_delta,
+            max_timestamp,
+            flags,
+            object,
+            position,
+            length,
+        } = *listed;
+        let location = ExtentLocation::Object { object, position, length };
+        Self { base_offset, last_offset_delta, max_timestamp, flags, location }
     }
 }
 

@@ -348,7 +348,7 @@ fn found(
     };
     let mut objects = SurveyedObjects {
         levels: vec![Default::default()],
-        unmerged_ms: 100_000,
+        unmerged_ms: 350_000,
         condemned_ms: 700_000,
         ..Default::default()
     };
@@ -406,7 +406,7 @@ fn each_check_finds_its_case_and_no_other() {
             [("fsync".to_owned(), LatencyCounts(vec![(250_000, 500_000, 20)]))].into()),
         ["disk_slow"]
     );
-    assert_eq!(found(&[], |_, objects| objects.unmerged_ms = 181_000), ["merges_behind"]);
+    assert_eq!(found(&[], |_, objects| objects.unmerged_ms = 461_000), ["merges_behind"]);
     assert_eq!(
         found(&[], |_, objects| (objects.condemned_ms, objects.condemned.bytes) =
             (1 << 23, 1 << 40)),

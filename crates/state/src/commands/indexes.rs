@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use ottla_format::command::{CommitOutput, Fenced, MergeOutcome, OpenIndex, OpenedList};
-use ottla_format::object::ListedExtent;
 use ottla_format::state::{ExtentEntry, ListSpan, ObjectEntry, ObjectStatus, index_level};
 use ottla_model::{ObjectId, ObjectName, TopicId};
 
@@ -99,7 +98,7 @@ impl State {
     ) -> Option<ExtentEntry> {
         let Self { tracker, topics, objects, .. } = self;
         let partition = topics.partition_mut(list.partition)?;
-        let mut listed: Vec<ExtentEntry> = list.extents.iter().map(ListedExtent::entry).collect();
+        let mut listed: Vec<ExtentEntry> = list.extents.iter().map(ExtentEntry::from).collect();
         let base_offset = partition.indexed_extent(index, &listed)?.base_offset;
         listed.retain(|extent| extent.last_offset() >= partition.log_start);
         let mut own = ExtentsByObject::default();

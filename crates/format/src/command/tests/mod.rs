@@ -119,7 +119,7 @@ fn index_samples() -> Vec<Command> {
         job: commit.job,
         lease: commit.output.lease,
         index: ObjectId(1_000),
-        lists: vec![OpenedList { partition, extents: crate::object::sample_list(300) }],
+        lists: vec![OpenedList { partition, extents: sample_list(300) }],
     };
     timed(vec![CommandBody::CommitIndex(commit), CommandBody::OpenIndex(open)])
 }

@@ -435,7 +435,7 @@ fn transaction_samples() -> Vec<StateRecord> {
 
 fn index_samples() -> [StateRecord; 2] {
     let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(3) };
-    let listed = crate::object::sample_list(300)[0].entry();
+    let listed = ExtentEntry::from(&crate::command::sample_list(300)[0]);
     let indexed =
         ExtentEntry { flags: listed.flags.with(ottla_model::ExtentFlags::INDEXED), ..listed };
     let pinned =

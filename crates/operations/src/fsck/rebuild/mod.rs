@@ -16,8 +16,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{KnownObject, PlannedExtent, TypedCalls as _, queries};
-use ottla_format::command::OpenedList;
-use ottla_format::object::ListedExtent;
+use ottla_format::command::{ListedExtent, OpenedList};
 use ottla_model::{BytePosition, ExtentFlags, JobId, ObjectId, Offset};
 use ottla_object_io::{StoreErrorKind, keys};
 use ottla_storage::merge::MergeLease;

@@ -6,7 +6,8 @@ use std::ops::Range;
 use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{MERGED_EXTENT_BYTES, PlannedExtent};
 use ottla_format::checksum::crc32c_of;
-use ottla_format::object::{ListedExtent, OBJECT_TRAILER_BYTES, ObjectTrailer, Run, decode_object};
+use ottla_format::command::ListedExtent;
+use ottla_format::object::{OBJECT_TRAILER_BYTES, ObjectTrailer, Run, decode_object};
 use ottla_model::{
     BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, PartitionIndex, TimestampMs,
 };

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use ottla_control_api::FindExtents;
 use ottla_control_api::view::{Extent, ExtentBytes, ObjectRange, ObjectRef};
 use ottla_control_plane::state::State;
-use ottla_format::object::{ExtentIndex, ListedExtent};
+use ottla_format::command::ListedExtent;
+use ottla_format::object::ExtentIndex;
 use ottla_model::{BytePosition, ExtentFlags, Offset, PartitionId};
 use ottla_object_io::keys;
 

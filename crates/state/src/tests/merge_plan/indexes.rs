@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use ottla_control_api::topic_configs::{STORAGE_CLASS, STORAGE_CLASS_AFTER};
 use ottla_control_api::{AssignMerge, MergeAssignment, MergeConfigs, MergeMode, PlannedWork};
-use ottla_format::object::ListedExtent;
 use ottla_format::state::{ExtentEntry, ExtentLocation, ObjectEntry};
 
 use super::scheduler::{HOUR_MS, Leader};
@@ -155,7 +154,7 @@ impl IndexingCluster {
         for (id, partition) in self.fixture.state.topics.partitions() {
             let extents = partition.extents().iter().flat_map(|extent| match extent.location {
                 ExtentLocation::Object { position, .. } if extent.is_indexed() => {
-                    self.lists[position.0 as usize].iter().map(ListedExtent::entry).collect()
+                    self.lists[position.0 as usize].iter().map(ExtentEntry::from).collect()
                 }
                 _ => vec![extent.clone()],
             });
