@@ -74,7 +74,8 @@ impl State {
         };
         let mut lookup = ObjectLookup { objects: &self.objects, last: None };
         let mut found = Vec::new();
-        let (mut bytes, mut inline) = (0u64, 0u64);
+        let mut bytes = 0u64;
+        let mut inline = 0u64;
         for extent in partition.extents().from_offset(find.from).take(extents_max) {
             found.extend(lookup.view_extent(extent));
             bytes = bytes.saturating_add(extent.length());

@@ -17,6 +17,9 @@ use crate::State;
 use crate::semantics::{INDEX_OBJECTS_FROM, REWRITES_FROM};
 use crate::tables::object_index::{FULL_EXTENT_BYTES, LEVEL_MAX, LONG_EXTENT_BYTES, MergeReason};
 
+/// A first pass that has this share of the bytes that its compactor can read still reads them in long requests.
+const CHEAP_PASS_DIVISOR: u64 = 4;
+
 /// The goal of a cluster's merges.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExtentGoal {
@@ -28,6 +31,8 @@ pub(super) struct ExtentGoal {
     large_run_bytes: u64,
     /// So does any merge into a level above 2.
     is_large_cluster: bool,
+    /// Long extents then save no later merge.
+    has_index_objects: bool,
 }
 
 /// The conditions on which a merge of merged objects is due.
@@ -54,6 +59,7 @@ impl ExtentGoal {
                 lengths: &[FULL_EXTENT_BYTES],
                 large_run_bytes: u64::MAX,
                 is_large_cluster: false,
+                has_index_objects: false,
             };
         }
         let growing = Self {
@@ -61,8 +67,9 @@ impl ExtentGoal {
             lengths: &[LONG_EXTENT_BYTES, FULL_EXTENT_BYTES],
             large_run_bytes: LONG_EXTENT_BYTES,
             is_large_cluster: stored >= large_from,
+            has_index_objects: state.feature_level() >= INDEX_OBJECTS_FROM,
         };
-        if state.feature_level() >= INDEX_OBJECTS_FROM {
+        if growing.has_index_objects {
             Self { large_run_bytes: FULL_EXTENT_BYTES, ..growing }
         } else if stored < large_from {
             growing
@@ -81,12 +88,16 @@ impl ExtentGoal {
     /// The bytes of a first pass over so many partitions that leaves the fewest further merges. 0: none up to `bytes_max`
     /// has an advantage.
     pub fn first_pass_bytes(self, partitions: u64, bytes_max: u64) -> u64 {
-        let needed = |(merges, length): (u32, u64)| {
+        let if_it_fits = |(merges, length): (u32, u64)| {
             let bytes = with_margin(length).saturating_mul(partitions);
             let bytes = bytes / (DEPTH_MAX as u64).pow(merges - 1);
-            if merges == 1 { bytes.max(MERGED_OBJECT_BYTES) } else { bytes }
+            let bytes = if merges == 1 { bytes.max(MERGED_OBJECT_BYTES) } else { bytes };
+            // The largest pass takes four times the GETs, which only a saved merge is worth.
+            let is_optional = self.has_index_objects && length >= LONG_EXTENT_BYTES;
+            let allowed = if is_optional { bytes_max / CHEAP_PASS_DIVISOR } else { bytes_max };
+            (bytes <= allowed).then_some(bytes)
         };
-        self.ways().map(needed).find(|bytes| *bytes <= bytes_max).unwrap_or(0)
+        self.ways().find_map(if_it_fits).unwrap_or(0)
     }
 
     /// The depth of the next merge of objects that have `run_bytes` of a partition each. The remaining merges get equal

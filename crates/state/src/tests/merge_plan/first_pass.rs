@@ -111,6 +111,16 @@ fn with_index_objects_one_merge_into_large_objects_finishes_a_cluster_of_any_siz
 }
 
 #[test]
+fn with_index_objects_long_extents_are_not_worth_short_reads() {
+    let inputs = |partitions, inputs_max| {
+        let load = EvenLoad::at_level(16, partitions, 700).at_percent_of_large(200);
+        load.first_merge(700, Some(inputs_max)).plan.inputs.len()
+    };
+    // Long extents of 100 partitions are 166 objects, which 4 GiB would read in windows of under 1 MiB.
+    assert_eq!([inputs(40, 288), inputs(100, 288), inputs(100, 2_560)], [67, 34, 166]);
+}
+
+#[test]
 fn full_objects_with_full_extents_are_not_merged_again() {
     let mut cluster = Cluster::new();
     let rounds = 10;
