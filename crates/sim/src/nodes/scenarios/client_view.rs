@@ -120,6 +120,16 @@ impl ShownPlacement {
         })
     }
 
+    /// A broker closes all its connections at the moment when it loses its session. Clients then connect again.
+    async fn read_across_session_loss(broker: SocketAddr) -> io::Result<Self> {
+        match Self::read(broker, UNTAGGED).await {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Self::read(broker, UNTAGGED).await
+            }
+            result => result,
+        }
+    }
+
     /// P2: a client that has seen `before` accepts these leaders.
     fn follows(&self, before: &Self) -> Result<(), Violation> {
         let pairs = |shown: &Self| shown.epochs.clone().into_iter().zip(shown.leaders.clone());
@@ -246,10 +256,11 @@ impl World {
         let others: Vec<_> = others.filter(|at| *at != self.servers[leader].address()).collect();
         self.cut_between(leader, &others);
         let deadline_ms = self.now_ms + SILENT_MS;
+        let address = self.layout.servers[leader].kafka_address();
         let mut cut_off = before.clone();
         while cut_off.leaders == before.leaders && self.now_ms < deadline_ms {
             self.pass(100)?;
-            cut_off = self.placement_at(leader)?;
+            cut_off = self.ask(|_| ShownPlacement::read_across_session_loss(address))?;
         }
         if cut_off.leaders == before.leaders {
             return Err(format!("L3: a broker still leads {SILENT_MS} ms after it was cut off"));
