@@ -13,6 +13,8 @@ use ottla_benches::consume::ReadLoad;
 use ottla_benches::produce::{Load, PARTITIONS, PRODUCERS};
 
 const IDLE_FOR: Duration = Duration::from_secs(10);
+/// Without a limit, the bounds would follow the memory of the machine.
+const MEMORY_LIMIT: &str = "4GiB";
 const MIB: f64 = (1 << 20) as f64;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
@@ -20,7 +22,7 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
         for side in bench.binaries_in(run) {
             println!("memory, run {run} of {}", bench.runs);
             let scratch = Scratch::new("bench-memory")?;
-            let mut server = side.node(&scratch)?;
+            let mut server = side.node(&scratch)?.env("OTTLA__NODE__MEMORY_LIMIT", MEMORY_LIMIT);
             server.start().await?;
             delay(IDLE_FOR).await;
             let idle = server.process()?.resident_bytes()?;
