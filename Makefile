@@ -140,7 +140,7 @@ release-tools: librdkafka
 
 HOURS := 1
 DEFECTS := 1
-simulations: librdkafka ## Runs the tests of crates/sim, with an hour of clusters from the same seeds every time (HOURS=n; DEFECTS=0 plants no defects in clusters)
+simulations: librdkafka ## Runs the tests of crates/testing/sim, with an hour of clusters from the same seeds every time (HOURS=n; DEFECTS=0 plants no defects in clusters)
 	OTTLA_SIM_DEFECTS=$(DEFECTS) $(PHASE) $(SIMULATE) --skip for_long $(if $(filter 0,$(DEFECTS)),--skip clusters::planted)
 	OTTLA_SIM_FOR=$(HOURS) OTTLA_SIM_SEED=1 tests/tools/phase.sh simulated-hours $(SIMULATE) for_long --nocapture
 

@@ -75,7 +75,7 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
 fn every_select_has_an_order() -> Result<()> {
     for path in sources()? {
         let place = path.to_string_lossy();
-        if place.contains("test") || place.starts_with("benches") {
+        if is_test(&place) || place.starts_with("benches") {
             continue;
         }
         let source = std::fs::read_to_string(root().join(&path))?;
@@ -146,9 +146,9 @@ fn no_product_source(folders: &[&str], words: &[&str], except: &[&str]) -> Resul
     let mut looked_at = 0;
     for path in sources()? {
         let place = path.to_string_lossy();
-        let of_product = !place.contains("test")
+        let of_product = !is_test(&place)
             && !place.starts_with("crates/env/")
-            && !place.starts_with("crates/sim/src/nodes/");
+            && !place.starts_with("crates/testing/sim/src/nodes/");
         if !of_product || !folders.iter().any(|folder| place.starts_with(folder)) {
             continue;
         }
@@ -173,6 +173,11 @@ fn no_module_is_called_after_nothing() -> Result<()> {
         ensure!(!NAMELESS.contains(&stem.as_ref()), "{}: what is it about?", path.display());
     }
     Ok(())
+}
+
+/// The simulator and the fuzzer follow the rules of the product, although their folder is `testing`.
+fn is_test(place: &str) -> bool {
+    place.trim_start_matches("crates/testing/").contains("test")
 }
 
 /// Rust files in the checkout, the folders of builds left out.

@@ -16,10 +16,7 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
         let is_product = ["crates/", "broker/src", "storage/src", "control-plane/src"]
             .iter()
             .any(|folder| place.starts_with(folder));
-        let only_for_tests =
-            ["test", "crates/sim/", "crates/fuzz/", "/examples/", "simulated-system"]
-                .iter()
-                .any(|part| place.contains(part));
+        let only_for_tests = ["test", "/examples/"].iter().any(|part| place.contains(part));
         // The library presents the types of other crates under the same names.
         let is_facade =
             ["crates/ottla/src/facade/", "crates/library/src/", "crates/steps/src/blocking.rs"]

@@ -15,8 +15,8 @@ use tokio::runtime;
 use super::{Inputs, Target, Verdict};
 
 /// Keys, and tokens that they have signed.
-const KEYS: &str = include_str!("../../../sasl/src/tests/keys.json");
-const TOKENS: &str = include_str!("../../../sasl/src/tests/tokens.txt");
+const KEYS: &str = include_str!("../../../../sasl/src/tests/keys.json");
+const TOKENS: &str = include_str!("../../../../sasl/src/tests/tokens.txt");
 
 const fn target(
     name: &'static str,

@@ -3,7 +3,9 @@
 use ottla_control_api::{HeldLease, JobStatus, TypedCalls as _, commands};
 use ottla_format::command::{CommandBody, CommandReply, JobCheckpoint, JobUpdate, ReportJob};
 use ottla_format::wire_value::{ReplyKind, TypedRequest};
+use ottla_jobs::JobKind;
 use ottla_model::JobId;
+use ottla_node::{Feature, JobSurroundings};
 use ottla_test_kit::counting_job::{self, count_of};
 use tokio::sync::oneshot;
 
@@ -26,10 +28,20 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     defect: Some((RuleDefect::LeaseKept, "J1")),
 }];
 
+#[derive(Debug)]
+struct CountingFeature;
+
+impl Feature for CountingFeature {
+    fn job(&self, _: &JobSurroundings) -> Option<JobKind> {
+        Some(counting_job::kind())
+    }
+}
+
 impl World {
     fn move_stored_job(&mut self) -> Result<(), Violation> {
         for server in &mut self.servers {
-            server.add_job_kind(|_| Some(counting_job::kind()));
+            server.add_feature(CountingFeature);
+            server.add_job_kind(counting_job::kind().name());
         }
         self.begin()?;
         let created =

@@ -11,12 +11,12 @@ pub(crate) fn corpus(target: &str) -> io::Result<Vec<Vec<u8>>> {
 
 /// The golden files of a format, one for each version.
 pub(crate) fn golden(format: &str) -> io::Result<Vec<Vec<u8>>> {
-    files(&own_folder().join("../format/golden"), &format!("{format}_v"))
+    files(&own_folder().join("../../format/golden"), &format!("{format}_v"))
 }
 
 /// The files of Ottla 0.1.0 whose names begin with `prefix`.
 pub(crate) fn golden_of_format_1(prefix: &str) -> io::Result<Vec<Vec<u8>>> {
-    files(&own_folder().join("../format-1/golden"), prefix)
+    files(&own_folder().join("../../format-1/golden"), prefix)
 }
 
 fn own_folder() -> &'static Path {

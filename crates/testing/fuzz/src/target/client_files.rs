@@ -5,8 +5,8 @@ use ottla_client_files::{jaas, properties};
 
 use super::{Target, Verdict};
 
-const JKS: &[u8] = include_bytes!("../../../client-files/src/samples/store.jks");
-const PEM: &[u8] = include_bytes!("../../../client-files/src/samples/plain.pem");
+const JKS: &[u8] = include_bytes!("../../../../client-files/src/samples/store.jks");
+const PEM: &[u8] = include_bytes!("../../../../client-files/src/samples/plain.pem");
 const LOGIN: &str =
     r#"a.ScramLoginModule required username=jörg password="x\"y" tokenauth='true';"#;
 const PROPERTIES: &str = "# ö\r\nsecurity.protocol = SSL\nssl.key.password:a\\u00e9\\\n  b\\\\\n";

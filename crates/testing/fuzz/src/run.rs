@@ -104,7 +104,7 @@ impl Report {
         let (name, length) = (target.name, input.len());
         bail!(
             "{name} {broken} on these {length} bytes. To make them an input of every run:\n\
-             echo {hex} | xxd -r -p > crates/fuzz/corpus/{name}/WHAT-IT-IS"
+             echo {hex} | xxd -r -p > crates/testing/fuzz/corpus/{name}/WHAT-IT-IS"
         )
     }
 }

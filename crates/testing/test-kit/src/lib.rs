@@ -2,7 +2,7 @@
 //!
 //! * [`MemoryControl`]: the real state machine behind the transport of a control plane, in memory, with faults
 //!   that the test scripts. Its sessions never end by themselves: tests that depend on a leader's own tasks use
-//!   a controller (`crates/sim`, `tests/`).
+//!   a controller (`crates/testing/sim`, `tests/`).
 //! * [`FaultyControlPlane`]: a bad network before any control plane, with faults drawn from a seed.
 //! * [`TestNetwork`]: a network in the present thread, for tests of code on sockets. Peers can hang in it, and
 //!   with tokio's paused clock no timeout takes time.
