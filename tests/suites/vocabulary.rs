@@ -18,10 +18,13 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
             .any(|folder| place.starts_with(folder));
         let only_for_tests = ["test", "/examples/"].iter().any(|part| place.contains(part));
         // The library presents the types of other crates under the same names.
-        let is_facade =
-            ["crates/ottla/src/facade/", "crates/library/src/", "crates/steps/src/blocking.rs"]
-                .iter()
-                .any(|folder| place.starts_with(folder));
+        let is_facade = [
+            "crates/ottla/src/facade/",
+            "crates/library/src/",
+            "crates/features/steps/src/blocking.rs",
+        ]
+        .iter()
+        .any(|folder| place.starts_with(folder));
         // A section of the settings is named after the part that it configures.
         let has_sections = place.starts_with("crates/config/src/settings/");
         if !is_product || only_for_tests || is_facade || has_sections {

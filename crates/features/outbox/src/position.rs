@@ -1,4 +1,4 @@
-//! The position that Ottla stores for a relay ([format](../../../docs/formats/outbox-position.md)).
+//! The position that Ottla stores for a relay ([format](../../../../docs/formats/outbox-position.md)).
 //!
 //! Its first bytes order the rows. The others say which database they come from.
 

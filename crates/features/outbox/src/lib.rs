@@ -2,7 +2,7 @@
 //!
 //! The relay reads a logical replication slot, and appends the inserted rows to an ordered source. A row's position is the
 //! LSN of its transaction's commit, and its number in that transaction
-//! ([decision](../../../docs/adr/2027-01-02-the-outbox-follows-the-commit-lsn.md)).
+//! ([decision](../../../../docs/adr/2027-01-02-the-outbox-follows-the-commit-lsn.md)).
 //!
 //! # Order of effects
 //!
