@@ -22,7 +22,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("telemetry", "model"),
     ("config", "model"),
     ("format", "model"),
-    ("iceberg", "model env schemas"),
+    ("iceberg-format", "model env schemas"),
     ("wire", "model env telemetry test-kit"),
     ("tls", "model env telemetry"),
     ("object-io", "model env telemetry tls"),
@@ -51,7 +51,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "model env telemetry format wire control-api storage tls sasl authorizer rpc groups \
          service test-kit object-io",
     ),
-    ("format-1", "model env format object-io control-api control-plane"),
+    ("legacy-format", "model env format object-io control-api control-plane"),
     ("monitor", "model env telemetry format rpc control-api control-plane"),
     (
         "client",
@@ -77,20 +77,20 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "tables",
         "model env telemetry config format wire object-io control-api jobs storage service schemas \
-         iceberg registry http-server",
+         iceberg-format registry http-server",
     ),
-    ("policies", "model control-api jobs service"),
-    ("events", "model env telemetry wire service monitor"),
+    ("growth", "model control-api jobs service"),
+    ("metrics-topic", "model env telemetry wire service monitor"),
     (
-        "http",
+        "admin",
         "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
          groups schemas service http-server registry client links appends pipelines",
     ),
     (
         "node",
-        "model env telemetry config format object-io rpc control-api control-plane format-1 \
-         storage broker http tls sasl authorizer monitor groups service jobs test-kit client \
-         http-server registry rest links tables events policies pipelines",
+        "model env telemetry config format object-io rpc control-api control-plane legacy-format \
+         storage broker admin tls sasl authorizer monitor groups service jobs test-kit client \
+         http-server registry rest links tables metrics-topic growth pipelines",
     ),
     (
         "operations",
@@ -106,7 +106,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("c", "library steps"),
     ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
-    ("fuzz", "model env format format-1 wire tls sasl client-files control-api schemas"),
+    ("fuzz", "model env format legacy-format wire tls sasl client-files control-api schemas"),
     (
         "sim",
         "model env telemetry config format wire object-io sasl control-api storage \
@@ -118,7 +118,7 @@ const MAY_USE: &[(&str, &str)] = &[
 /// Dependencies with few owners, and these.
 const OWNERS: &[(&str, &[&str])] = &[
     ("openraft", &["ottla-control-plane"]),
-    ("sled", &["ottla-control-plane", "ottla-format-1"]),
+    ("sled", &["ottla-control-plane", "ottla-legacy-format"]),
     ("object_store", &["ottla-object-io"]),
     ("aws-sdk-s3", &["ottla-object-io"]),
     (
@@ -147,7 +147,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("prometheus", &["ottla-telemetry"]),
     ("prost", &["ottla-rpc", "ottla-monitor", "ottla-schemas"]),
     ("prost-reflect", &["ottla-schemas"]),
-    ("parquet", &["ottla-iceberg"]),
+    ("parquet", &["ottla-iceberg-format"]),
     ("opentelemetry-proto", &["ottla-monitor"]),
     ("postgres-protocol", &["ottla-outbox"]),
     ("tonic", &["ottla-rpc"]),
@@ -155,7 +155,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
     ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
     ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
-    ("axum", &["ottla-http", "ottla-http-server", "ottla-registry", "ottla-rest"]),
+    ("axum", &["ottla-admin", "ottla-http-server", "ottla-registry", "ottla-rest"]),
     ("rand", &["ottla-env"]),
     ("rdkafka", &["ottla-tests", "ottla-benches"]),
     // The client and `wire` for the errors of `kafka-protocol`.

@@ -160,7 +160,7 @@ fn only_the_resolver_finds_topics_by_name_or_lists_them() -> Result<()> {
 fn front_ends_have_no_stored_name() -> Result<()> {
     let stored = ["TopicInfo", ".stored_name(", ".context()", "model::GroupId"];
     none_uses("broker/src", &stored, &[])?;
-    none_uses("crates/http/src", &stored, &["admin/api/topics.rs"])
+    none_uses("crates/admin/src", &stored, &["admin/api/topics.rs"])
 }
 
 #[test]

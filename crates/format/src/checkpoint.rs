@@ -22,7 +22,7 @@ use crate::software_version::SoftwareVersion;
 pub const CHECKPOINT_HEAD_KEY: [u8; 1] = [0];
 /// The first bytes of the head's value.
 pub const CHECKPOINT_MAGIC: [u8; 4] = *b"OTCP";
-/// The only version that is written and read. `ottla-format-1` migrates those of Ottla 0.1.0.
+/// The only version that is written and read. `ottla-legacy-format` migrates those of Ottla 0.1.0.
 pub const CHECKPOINT_VERSION: u16 = 4;
 
 /// The identity of the state in the tree.

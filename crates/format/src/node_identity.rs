@@ -26,7 +26,7 @@ use crate::codec::{ByteReader, DecodeError, Result, check_crc, check_version};
 pub const IDENTITY_MAGIC: [u8; 4] = *b"OTND";
 /// The version of the directory layout, the only one that a controller opens.
 pub const IDENTITY_VERSION: u16 = 3;
-/// The layout of Ottla 0.1.0, which `ottla-format-1` migrates.
+/// The layout of Ottla 0.1.0, which `ottla-legacy-format` migrates.
 pub const LAYOUT_FORMAT_1: u16 = 1;
 /// The layout while that migration replaces the files. No version of Ottla starts on it.
 pub const LAYOUT_MIGRATING: u16 = 0;

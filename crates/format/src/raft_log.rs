@@ -53,7 +53,7 @@ use crate::software_version::SoftwareVersion;
 
 /// The first bytes of a segment.
 pub const SEGMENT_MAGIC: [u8; 4] = *b"OTRL";
-/// The only version that is written and read. `ottla-format-1` migrates that of Ottla 0.1.0.
+/// The only version that is written and read. `ottla-legacy-format` migrates that of Ottla 0.1.0.
 pub const SEGMENT_VERSION: u16 = 2;
 /// Length of a segment's header.
 pub const SEGMENT_HEADER_BYTES: usize = 68;

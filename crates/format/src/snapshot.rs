@@ -45,7 +45,7 @@ use crate::software_version::SoftwareVersion;
 
 /// The first bytes of a snapshot.
 pub const SNAPSHOT_MAGIC: [u8; 4] = *b"OTSN";
-/// The only version that is written and read. `ottla-format-1` migrates those of Ottla 0.1.0.
+/// The only version that is written and read. `ottla-legacy-format` migrates those of Ottla 0.1.0.
 pub const SNAPSHOT_VERSION: u16 = 4;
 /// Length of the header without its meta. The length and the place of the checksum are the same in
 /// all versions.

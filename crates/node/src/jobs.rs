@@ -68,7 +68,7 @@ pub fn link_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
 
 /// The job that adds partitions, which every broker runs while a topic asks for it.
 pub fn growth_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
-    Some(ottla_policies::growth_job(surroundings.service.clone()?))
+    Some(ottla_growth::growth_job(surroundings.service.clone()?))
 }
 
 /// The job of pipelines, which every broker runs.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use ottla_admin::limits::ADMIN_CONNECTIONS_MAX;
 use ottla_broker::limits::FILES_KEPT;
-use ottla_http::limits::ADMIN_CONNECTIONS_MAX;
 
 /// The time that a listed controller has to say which cluster it belongs to.
 pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(2);

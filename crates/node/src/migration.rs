@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_control_plane::controller::{ControllerOptions, OpenedController, StartError};
 use ottla_format::codec::DecodeError;
-use ottla_format_1::Migration;
+use ottla_legacy_format::Migration;
 
 use crate::start_context::StartContext;
 use crate::start_error::NodeStartError;

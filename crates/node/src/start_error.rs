@@ -80,7 +80,7 @@ pub enum NodeStartError {
         /// The directory.
         data_dir: std::path::PathBuf,
         /// The reason.
-        error: Box<ottla_format_1::MigrationError>,
+        error: Box<ottla_legacy_format::MigrationError>,
     },
     /// The controller failed before it had caught up with the others.
     #[error("{0}")]

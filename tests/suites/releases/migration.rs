@@ -18,7 +18,7 @@ fn objects(server: &Ottla, part: &str) -> Result<usize> {
     Ok(keys.filter(|key| key.to_string_lossy().contains(part)).count())
 }
 
-/// The unit tests of `ottla-format-1` cut the power at every operation of the disk.
+/// The unit tests of `ottla-legacy-format` cut the power at every operation of the disk.
 #[tokio::test]
 async fn a_migration_that_is_killed_after_each_of_its_log_lines_is_completed() -> Result<()> {
     ottla_tests::isolate!(Light);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use ottla_config::{IcebergSettings, Secret};
 use ottla_control_api::TableRecord;
-use ottla_iceberg::{
+use ottla_iceberg_format::{
     IcebergError, IcebergResult, LoadedTable, NewTable, TableCatalog, TableChange, TableMetadata,
 };
 use ottla_model::{NamespaceName, printable};

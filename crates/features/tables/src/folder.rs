@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_control_api::{ERROR_TABLE_SUFFIX, TableRecord};
-use ottla_iceberg::{IcebergError, IcebergResult, ListedFile, TableFiles};
+use ottla_iceberg_format::{IcebergError, IcebergResult, ListedFile, TableFiles};
 use ottla_model::NamespaceName;
 use ottla_object_io::{ReadCause, Store, StoreErrorKind};
 

@@ -12,7 +12,7 @@ use ottla_control_api::topic_configs::TableMode;
 use ottla_control_api::{TABLE_JOB_KIND, TableLane, TableRecord, TableStatus};
 use ottla_env::delay;
 use ottla_format::command::DocumentRange;
-use ottla_iceberg::{IcebergError, IcebergResult};
+use ottla_iceberg_format::{IcebergError, IcebergResult};
 use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
 use ottla_model::{NamespaceName, TopicName};
 use tokio::time::Instant;

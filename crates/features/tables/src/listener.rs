@@ -15,7 +15,7 @@ use ottla_http_server::{
     HttpApi, HttpApiInfo, HttpError, HttpRequest, HttpResponse, HttpResult, HttpRoute, RouteTable,
     no_content,
 };
-use ottla_iceberg::{FolderCatalog, LoadedTable, TableCatalog as _};
+use ottla_iceberg_format::{FolderCatalog, LoadedTable, TableCatalog as _};
 use ottla_model::AclOperation;
 use ottla_object_io::{S3Options, Store};
 use ottla_service::Service;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{ControlPlane, PartitionBounds, TableRecord, confirm_archived};
 use ottla_env::{Clock, Random};
-use ottla_iceberg::{FolderCatalog, IcebergError, IcebergResult, TableCatalog, TableParts};
+use ottla_iceberg_format::{FolderCatalog, IcebergError, IcebergResult, TableCatalog, TableParts};
 use ottla_jobs::JobProgress;
 use ottla_model::{ClusterId, TopicId};
 use ottla_object_io::{Store, StoreUrl};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
-use ottla_iceberg::{IcebergError, IcebergResult, IcebergTable};
+use ottla_iceberg_format::{IcebergError, IcebergResult, IcebergTable};
 use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId};
 
 const TOPIC: &str = "ottla.topic-id";

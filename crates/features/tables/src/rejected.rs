@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_iceberg::{
+use ottla_iceberg_format::{
     DataFile, EncodedFiles, IcebergError, IcebergResult, IcebergTable, PendingSchema, RowBatch,
 };
 use ottla_schemas::{Cell, Column, ColumnType};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_control_api::topic_configs::TableMode;
-use ottla_iceberg::{RowBatch, RowBinding};
+use ottla_iceberg_format::{RowBatch, RowBinding};
 use ottla_model::Offset;
 use ottla_schemas::framing::{self, VALUE_SCHEMA_HEADER};
 use ottla_schemas::{Cell, Column, ColumnType, RowReader, Schema, SchemaKey};

@@ -26,7 +26,7 @@ use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_env::disk::Disk;
 use ottla_env::{StoppableTask, delay};
-use ottla_events::MetricsTopicWriter;
+use ottla_metrics_topic::MetricsTopicWriter;
 use ottla_monitor::health::NodeReportService;
 use ottla_monitor::push::PushSource;
 use ottla_telemetry::logs;

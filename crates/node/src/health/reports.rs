@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join};
 use ottla_config::Role;
-use ottla_events::MetricRecord;
+use ottla_metrics_topic::MetricRecord;
 use ottla_model::SOFTWARE_VERSION;
 use ottla_monitor::activity::{ActivitySampler, NodeActivity};
 use ottla_monitor::health::{

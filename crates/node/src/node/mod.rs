@@ -6,13 +6,13 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ottla_admin::{Admin, Phase};
 use ottla_broker::{Broker, InProcessDoor};
 use ottla_config::Role;
 use ottla_control_plane::archive::bucket_log::BucketLog;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
 use ottla_env::disk::LocalDisk;
 use ottla_env::{Random, StoppableTask, compiled_once, net};
-use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_registry::Registry;
 use ottla_service::{SchemaValidator, Service};

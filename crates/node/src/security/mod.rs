@@ -25,10 +25,10 @@ use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_config::Config;
 use ottla_control_api::ControlPlane;
 
+use ottla_admin::{AdminLogin, AdminSecurity};
 use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, Random, StoppableTask};
-use ottla_http::{AdminLogin, AdminSecurity};
 use ottla_http_server::{AllowedHosts, HttpSecurity, HttpTls};
 use ottla_model::{ClientKey, Principal};
 use ottla_monitor::health::Finding;

@@ -1,9 +1,9 @@
 //! `ottla client`: the connected clients of all brokers.
 
 use clap::Subcommand;
+use ottla_admin::ClientList;
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
-use ottla_http::ClientList;
 use ottla_monitor::activity::ConnectedClient;
 use ottla_monitor::client_failure::ClientFailure;
 

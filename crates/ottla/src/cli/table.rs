@@ -1,9 +1,9 @@
 //! `ottla table`: the Iceberg tables of topics.
 
 use clap::{Args, Subcommand};
+use ottla_admin::{ApiList, TableReport};
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
-use ottla_http::{ApiList, TableReport};
 use ottla_model::TimestampMs;
 use ottla_node::utc;
 use serde::de::IgnoredAny;

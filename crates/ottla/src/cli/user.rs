@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use hyper::Method;
+use ottla_admin::{Revocation, RevocationOutcome};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_client::users::{CredentialRow, LIST, delete_user, set_password, users};
-use ottla_http::{Revocation, RevocationOutcome};
 use ottla_model::ScramMechanism;
 use ottla_operations::rule_flaws::user_flaw;
 

@@ -1,7 +1,7 @@
 //! The names under which earlier releases logged. A filter that was written for them selects the same lines.
 
 /// The earlier and the present beginning of a target.
-const MOVED: [(&str, &str); 8] = [
+const MOVED: [(&str, &str); 13] = [
     ("ottla_broker", "ottla_service"),
     ("ottla_broker::group", "ottla_groups"),
     ("ottla_control_plane::archive", "ottla_archive"),
@@ -10,6 +10,11 @@ const MOVED: [(&str, &str); 8] = [
     ("ottla_control_plane::controller", "ottla_control_plane::controller::ownership"),
     ("ottla_control_plane::controller", "ottla_control_plane::controller::start"),
     ("ottla::server::job_leases", "ottla_jobs"),
+    ("ottla_events", "ottla_metrics_topic"),
+    ("ottla_format_1", "ottla_legacy_format"),
+    ("ottla_http", "ottla_admin"),
+    ("ottla_iceberg", "ottla_iceberg_format"),
+    ("ottla_policies", "ottla_growth"),
 ];
 
 /// The filter with a directive for the present name of each moved target. Its own directives come last, and win.

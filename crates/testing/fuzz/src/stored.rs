@@ -16,7 +16,7 @@ pub(crate) fn golden(format: &str) -> io::Result<Vec<Vec<u8>>> {
 
 /// The files of Ottla 0.1.0 whose names begin with `prefix`.
 pub(crate) fn golden_of_format_1(prefix: &str) -> io::Result<Vec<Vec<u8>>> {
-    files(&own_folder().join("../../format-1/golden"), prefix)
+    files(&own_folder().join("../../legacy-format/golden"), prefix)
 }
 
 fn own_folder() -> &'static Path {

@@ -9,7 +9,7 @@ use ottla_control_api::topic_configs::{
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_env::spawn_blocking;
-use ottla_iceberg::{DataFile, IcebergError, IcebergResult};
+use ottla_iceberg_format::{DataFile, IcebergError, IcebergResult};
 use ottla_model::{LeaderEpoch, Offset, PartitionTerm};
 use ottla_registry::{RegistryErrorKind, schema_of_record};
 use ottla_schemas::{Schema, SchemaKey};

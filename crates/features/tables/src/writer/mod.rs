@@ -13,7 +13,7 @@ use ottla_control_api::topic_configs::{
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::{DocumentRange, DocumentRefusal};
 use ottla_format::hold::RecordHold;
-use ottla_iceberg::{
+use ottla_iceberg_format::{
     IcebergError, IcebergErrorKind, IcebergResult, IcebergTable, MaintenanceMemory,
     MaintenanceTerms, RowExpiry,
 };

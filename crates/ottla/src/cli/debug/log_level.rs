@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use hyper::Method;
+use ottla_admin::{LogFilterChange, LogFilterOutcome, NodeList};
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_http::{LogFilterChange, LogFilterOutcome, NodeList};
 use serde::Serialize;
 
 use crate::cli::args::{DURATION, NodeArgs, duration};

@@ -2,7 +2,7 @@
 
 use ottla_env::Random;
 use ottla_format::codec::ByteReader;
-use ottla_format_1::readers::{
+use ottla_legacy_format::readers::{
     check_command, check_head, check_identity, check_records, check_segment, check_snapshot,
 };
 
