@@ -27,7 +27,6 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tls", "model env telemetry"),
     ("object-io", "model env telemetry tls"),
     ("sasl", "model env telemetry"),
-    ("client-files", "model tls"),
     ("rpc", "model env telemetry tls test-kit"),
     ("control-api", "model env telemetry format rpc test-kit"),
     ("authorizer", "model env telemetry format control-api test-kit"),
@@ -55,7 +54,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("monitor", "model env telemetry format rpc control-api control-plane"),
     (
         "client",
-        "model env telemetry config wire object-io tls sasl client-files rpc control-api \
+        "model env telemetry config wire object-io tls sasl rpc control-api \
          authorizer monitor schemas",
     ),
     ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
@@ -106,7 +105,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("c", "library steps"),
     ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
-    ("fuzz", "model env format legacy-format wire tls sasl client-files control-api schemas"),
+    ("fuzz", "model env format legacy-format wire tls sasl client control-api schemas"),
     (
         "sim",
         "model env telemetry config format wire object-io sasl control-api storage \

@@ -16,6 +16,7 @@ pub mod deadline;
 mod error_words;
 pub mod events;
 pub mod failure;
+pub mod files;
 mod group_descriptions;
 pub mod groups;
 mod handshake;

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use ottla_client_files::jaas;
-use ottla_client_files::placeholders::expanded;
-use ottla_client_files::prefixes::{CLIENT_ROLES, PrefixedKey};
-use ottla_client_files::properties::{self, PropertyLine};
+use crate::files::jaas;
+use crate::files::placeholders::expanded;
+use crate::files::prefixes::{CLIENT_ROLES, PrefixedKey};
+use crate::files::properties::{self, PropertyLine};
 use ottla_model::{decode_text, printable};
 
 use super::keys::{ClientProperty, ClientValueKind};

@@ -104,7 +104,7 @@ impl ConnectionSecurity {
 
 #[cfg(test)]
 mod tests {
-    use ottla_client_files::properties;
+    use crate::files::properties;
     use ottla_tls::testing::TestAuthority;
 
     use super::*;

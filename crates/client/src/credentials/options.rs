@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{self, Path, PathBuf};
 
-use ottla_client_files::{jaas, properties};
+use crate::files::{jaas, properties};
 use ottla_config::Config;
 use ottla_model::{HostPort, SaslMechanism, SecurityProtocol};
 

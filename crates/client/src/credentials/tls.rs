@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_client_files::stores::{StorePasswords, as_pem};
+use crate::files::stores::{StorePasswords, as_pem};
 use ottla_config::Config;
 use ottla_env::Clock;
 use ottla_env::net::Socket;

@@ -1,12 +1,12 @@
 //! The files with a command's credentials.
 
-use ottla_client_files::stores::{StorePasswords, as_pem};
-use ottla_client_files::{jaas, properties};
+use ottla_client::files::stores::{StorePasswords, as_pem};
+use ottla_client::files::{jaas, properties};
 
 use super::{Target, Verdict};
 
-const JKS: &[u8] = include_bytes!("../../../../client-files/src/samples/store.jks");
-const PEM: &[u8] = include_bytes!("../../../../client-files/src/samples/plain.pem");
+const JKS: &[u8] = include_bytes!("../../../../client/src/files/samples/store.jks");
+const PEM: &[u8] = include_bytes!("../../../../client/src/files/samples/plain.pem");
 const LOGIN: &str =
     r#"a.ScramLoginModule required username=jörg password="x\"y" tokenauth='true';"#;
 const PROPERTIES: &str = "# ö\r\nsecurity.protocol = SSL\nssl.key.password:a\\u00e9\\\n  b\\\\\n";

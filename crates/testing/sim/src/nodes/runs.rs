@@ -156,7 +156,7 @@ pub(super) fn process(machines: Machines, seed: u64) -> Command {
     ]);
     command.env(RUN, seed.to_string()).env_remove(DEFECT).env_remove(SCENARIO);
     // Each start of a node would read all authorities of the machine: a quarter of a run's time.
-    let one = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client-files/src/samples/plain.pem");
+    let one = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client/src/files/samples/plain.pem");
     command.env("SSL_CERT_FILE", one).env_remove("SSL_CERT_DIR").env_remove("AWS_CA_BUNDLE");
     command
 }

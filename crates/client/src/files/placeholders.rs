@@ -2,7 +2,7 @@
 //!
 //! Sources: KIP-297, KIP-887.
 
-use crate::properties::unescaped;
+use crate::files::properties::unescaped;
 
 const INVALID_ESCAPE: &str = "invalid \\u escape; write a backslash as \\\\";
 

@@ -1,6 +1,6 @@
 //! The files of Kafka's clients: properties, JAAS entries and key stores.
 //!
-//! This crate parses bytes and opens no file. No error repeats its input, which may contain a secret.
+//! This module parses bytes and opens no file. No error repeats its input, which may contain a secret.
 
 pub mod jaas;
 mod jks;

@@ -14,7 +14,7 @@ use pkcs5::pbes2::ScryptParams;
 use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
 use sha1::Sha1;
 
-use crate::jks;
+use crate::files::jks;
 
 pub(crate) const WRONG_PASSWORD: &str = "the password is wrong or missing; check ssl.truststore.password, \
                                   ssl.keystore.password and ssl.key.password";

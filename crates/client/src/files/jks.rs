@@ -5,7 +5,7 @@
 use bytes::Buf;
 use sha1::{Digest, Sha1};
 
-use crate::stores::{KeyMaterial, WRONG_PASSWORD, encrypted_key_parts};
+use crate::files::stores::{KeyMaterial, WRONG_PASSWORD, encrypted_key_parts};
 
 /// The first bytes of a store.
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
