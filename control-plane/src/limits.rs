@@ -294,17 +294,10 @@ pub const SNAPSHOT_RETRY: std::time::Duration = std::time::Duration::from_millis
 /// installation of a large state.
 pub const SNAPSHOT_PATIENCE: std::time::Duration = std::time::Duration::from_secs(300);
 
-/// How long a question or an order about members may take: a change needs two entries.
-pub const QUORUM_DEADLINE: std::time::Duration = std::time::Duration::from_secs(10);
-
-/// How often a caller is sent on to another leader before it gives up.
-pub const QUORUM_REDIRECTS_MAX: usize = 5;
+pub use ottla_control_api::quorum::{MEMBER_SILENT, QUORUM_DEADLINE, QUORUM_REDIRECTS_MAX};
 
 /// The pause before a controller asks again for a leader to catch up with.
 pub const READ_INDEX_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
-
-/// A member that has not answered a heartbeat for this long does not count as alive.
-pub const MEMBER_SILENT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Entries that a learner may lack when it begins to vote: less than a second of a busy log.
 pub const PROMOTED_LAG_MAX: u64 = 10_000;

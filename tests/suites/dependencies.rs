@@ -51,7 +51,7 @@ const MAY_USE: &[(&str, &str)] = &[
          service test-kit object-io",
     ),
     ("legacy-format", "model env format object-io control-api control-plane"),
-    ("monitor", "model env telemetry format rpc control-api control-plane"),
+    ("monitor", "model env telemetry format rpc control-api"),
     (
         "client",
         "model env telemetry config wire object-io tls sasl rpc control-api \
@@ -82,7 +82,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("metrics-topic", "model env telemetry wire service monitor"),
     (
         "admin",
-        "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
+        "model env telemetry rpc control-api tls sasl authorizer monitor wire \
          groups schemas service http-server registry client links appends pipelines",
     ),
     (

@@ -12,7 +12,7 @@
 //! | `sync_notices`, `early_replies` | commits that a follower knows of before the leader |
 //! | [`messages`], [`member_address`] | what both send, as bytes |
 //! | `snapshot_sender`, [`snapshot_receiver`] | a snapshot on its way to a follower |
-//! | [`quorum`], [`ask_leader`](mod@ask_leader) | the members, and the way to the leader that changes them |
+//! | [`quorum`] | the members, and their changes |
 //! | `hand_over`, `loan_receiver` | the transfer of leadership, and of the lease of the bucket |
 //! | [`progress`] | the entries that a node has reached, for checks |
 //! | `command_counters`, `state_gauges` | metrics |
@@ -20,7 +20,6 @@
 mod admission_facts;
 mod append_receiver;
 mod append_sender;
-pub mod ask_leader;
 mod command_counters;
 mod early_replies;
 mod hand_over;
@@ -46,7 +45,6 @@ mod conformance_tests;
 #[cfg(test)]
 mod failure_tests;
 
-pub use ask_leader::ask_leader;
 pub(crate) use hand_over::{
     NamedSuccessor, choose_successor, follows_another, hand_over, hand_over_to,
 };
@@ -54,6 +52,7 @@ pub(crate) use loan_receiver::LoanReceiver;
 pub use log_store::LogStore;
 pub use member_address::member_addresses;
 pub use network::ControllerNetwork;
+pub use ottla_control_api::quorum::ask_leader;
 pub use ottla_model::MemberAddress;
 pub use progress::RaftProgress;
 pub use quorum::QuorumService;

@@ -57,6 +57,7 @@ mod offsets_topic;
 mod plane;
 mod producer_ids;
 mod query;
+pub mod quorum;
 pub mod remote;
 mod retry;
 pub mod security;

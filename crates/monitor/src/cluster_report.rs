@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_control_api::quorum::{MEMBER_SILENT, QuorumReply, QuorumRequest, ask_leader};
 use ottla_control_api::{
     Absence, AbsentBroker, BrokerInfo, CallError, ControlPlane, MemberRole, MemberStatus,
     QuorumStatus,
 };
-use ottla_control_plane::limits::MEMBER_SILENT;
-use ottla_control_plane::raft::ask_leader;
-use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use ottla_env::compiled_once;
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use serde::{Deserialize, Serialize};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
+use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 use ottla_format::codec::DecodeError;
 use ottla_format::command::{Command, CommandBody};

@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
+use ottla_control_api::quorum::{QuorumReply, QuorumRequest};
 use ottla_model::BrokerId;
 use ottla_monitor::health::{HealthReport, NodeQuestion, unready_reason};
 use ottla_monitor::{BrokerOrder, ClusterReporter};

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use ottla_model::HostPort;
 use ottla_rpc::{Method, Peers};
 
-use super::messages::quorum::{QuorumReply, QuorumRequest};
-use super::messages::{decode_reply, encode_request};
-use crate::limits::{QUORUM_DEADLINE, QUORUM_REDIRECTS_MAX};
+use super::envelope::{open_reply, seal_request};
+use super::messages::{QuorumReply, QuorumRequest};
+use super::{QUORUM_DEADLINE, QUORUM_REDIRECTS_MAX};
 
 /// Asks one controller after the other until the leader has answered, and follows those that name it.
 ///
@@ -24,10 +24,12 @@ pub async fn ask_leader(
     let mut last = "no controller is known".to_owned();
     while let Some(address) = controllers.pop_front() {
         // Any controller may answer: only the leader does more than name another.
-        let message = encode_request(0, request);
+        let message = seal_request(0, |out| request.encode(out));
         let reply = peers.call(&address, Method::Quorum, message, QUORUM_DEADLINE).await;
         let reply = reply.map_err(|error| error.to_string());
-        match reply.and_then(|reply| decode_reply(&reply).map_err(|error| error.to_string())) {
+        match reply.and_then(|reply| {
+            open_reply(&reply, QuorumReply::decode).map_err(|error| error.to_string())
+        }) {
             Ok(QuorumReply::NotLeader(leader)) => {
                 peers.doubt(&address);
                 last = format!("{address} is not the leader, and knows no reachable leader");

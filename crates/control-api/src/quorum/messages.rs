@@ -10,8 +10,6 @@
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_text, put_varint, put_zigzag};
 use ottla_model::TimestampMs;
 
-use super::MessageBody;
-
 /// A question or an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuorumRequest {
@@ -49,8 +47,9 @@ pub enum QuorumReply {
     Clock(TimestampMs),
 }
 
-impl MessageBody for QuorumRequest {
-    fn encode(&self, out: &mut Vec<u8>) {
+impl QuorumRequest {
+    /// Appends the encoding.
+    pub fn encode(&self, out: &mut Vec<u8>) {
         let (kind, raft_id) = match self {
             Self::ReadIndex => return out.push(0),
             Self::Clock => return out.push(6),
@@ -67,7 +66,11 @@ impl MessageBody for QuorumRequest {
         put_varint(out, *raft_id);
     }
 
-    fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
+    /// Decodes the body of a message.
+    ///
+    /// # Errors
+    /// When the bytes are no such body.
+    pub fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
         match reader.u8("quorum request")? {
             0 => Ok(Self::ReadIndex),
             1 => Ok(Self::Join {
@@ -83,8 +86,9 @@ impl MessageBody for QuorumRequest {
     }
 }
 
-impl MessageBody for QuorumReply {
-    fn encode(&self, out: &mut Vec<u8>) {
+impl QuorumReply {
+    /// Appends the encoding.
+    pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Done => out.push(0),
             Self::ReadIndex(index) => {
@@ -106,7 +110,11 @@ impl MessageBody for QuorumReply {
         }
     }
 
-    fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
+    /// Decodes the body of a message.
+    ///
+    /// # Errors
+    /// When the bytes are no such body.
+    pub fn decode(reader: &mut ByteReader<'_>) -> Result<Self> {
         match reader.u8("quorum reply")? {
             0 => Ok(Self::Done),
             1 => reader.varint("read index").map(Self::ReadIndex),
