@@ -7,8 +7,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 use ottla_env::Clock;
-use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, Sequence};
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use ottla_wire::fetched::FetchedRecord;
 use ottla_wire::limits::FRAME_BYTES_MAX;
 
@@ -29,14 +29,14 @@ const UNDECIDED: i16 = ResponseError::RequestTimedOut.code();
 /// Keys and values in their order, by partition.
 pub type PartitionedRecords = BTreeMap<i32, Vec<(Option<Bytes>, Bytes)>>;
 
-/// See the module.
+/// Writes records to one topic, each of them once.
 pub struct TopicWriter {
     client: ClusterClient,
     topic: String,
     /// The producer id and its epoch, from the first write on.
-    producer: Option<(i64, i16)>,
+    producer: Option<ProducerIdAndEpoch>,
     /// The next sequence of each partition.
-    sequences: BTreeMap<i32, i32>,
+    sequences: BTreeMap<i32, Sequence>,
     may_have_stored: bool,
     /// Those of every record. A name may repeat.
     headers: Vec<(String, Option<String>)>,
@@ -45,12 +45,11 @@ pub struct TopicWriter {
 impl TopicWriter {
     /// A writer to a topic.
     pub fn new(client: ClusterClient, topic: &str) -> Self {
-        let (topic, sequences) = (topic.to_owned(), BTreeMap::new());
         Self {
             client,
-            topic,
+            topic: topic.to_owned(),
             producer: None,
-            sequences,
+            sequences: BTreeMap::new(),
             may_have_stored: false,
             headers: Vec::new(),
         }
@@ -71,7 +70,7 @@ impl TopicWriter {
     pub async fn write(&mut self, records: PartitionedRecords) -> Result<(), Failure> {
         self.may_have_stored = false;
         let mut pending = BTreeMap::new();
-        for (partition, records) in records {
+        for (partition, records) in records.into_iter().filter(|(_, records)| !records.is_empty()) {
             let producer = self.producer().await?;
             pending.insert(partition, self.encode(producer, partition, &records)?);
         }
@@ -119,7 +118,7 @@ impl TopicWriter {
         }
     }
 
-    async fn producer(&mut self) -> Result<(i64, i16), Failure> {
+    async fn producer(&mut self) -> Result<ProducerIdAndEpoch, Failure> {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         let mut retries = self.client.retries();
         loop {
@@ -129,7 +128,13 @@ impl TopicWriter {
             let response = self.client.read(INIT_PRODUCER_ID_VERSION, &request).await?;
             let failure = || refusal("cannot get a producer id", response.error_code, None);
             match response.error_code {
-                0 => self.producer = Some((response.producer_id.0, response.producer_epoch)),
+                0 => {
+                    let id = ProducerId(response.producer_id.0);
+                    self.producer = Some(ProducerIdAndEpoch {
+                        id,
+                        epoch: ProducerEpoch(response.producer_epoch),
+                    });
+                }
                 code if is_transient(code) => retries.pause(failure()).await?,
                 _ => return Err(failure()),
             }
@@ -138,34 +143,29 @@ impl TopicWriter {
 
     fn encode(
         &mut self,
-        (producer_id, producer_epoch): (i64, i16),
+        producer: ProducerIdAndEpoch,
         partition: i32,
         records: &[(Option<Bytes>, Bytes)],
     ) -> Result<Bytes, Failure> {
-        let sequence = self.sequences.entry(partition).or_default();
-        let first = *sequence;
         let now = Clock::system().now();
-        // Sequences continue at 0 after the largest one.
-        *sequence = first.wrapping_add(records.len() as i32) & i32::MAX;
         let headers = self.headers.iter();
         let headers =
             headers.map(|(name, value)| (name.as_bytes(), value.as_deref().map(str::as_bytes)));
-        let mut content = FetchedRecord { headers: headers.collect(), ..FetchedRecord::default() };
-        let mut builder = BatchBuilder::default();
-        for (key, value) in records {
-            content.key = key.as_deref();
-            content.value = Some(value);
-            if !builder.push(&content, FRAME_BYTES_MAX) {
-                return Err(Failure::new(format!("a batch exceeds {FRAME_BYTES_MAX} bytes")));
-            }
+        let contents = records.iter().map(|(key, value)| FetchedRecord {
+            offset: 0,
+            timestamp: now.0,
+            key: key.as_deref(),
+            value: Some(value),
+            headers: headers.clone().collect(),
+        });
+        let batch = PackedBatch::of_first(contents, FRAME_BYTES_MAX);
+        if batch.count() < records.len() || batch.bytes() > FRAME_BYTES_MAX {
+            return Err(Failure::new(format!("a batch exceeds {FRAME_BYTES_MAX} bytes")));
         }
-        let producer = BatchProducer {
-            id: ProducerId(producer_id),
-            epoch: ProducerEpoch(producer_epoch),
-            base_sequence: Sequence(first),
-        };
-        let stamp = BatchStamp { producer, is_transactional: false, base_time: now, max_time: now };
-        Ok(builder.finish_stamped(stamp))
+        let next = self.sequences.entry(partition).or_insert(Sequence::ZERO);
+        let sender = BatchSender::Idempotent(producer, *next);
+        *next = next.plus(records.len() as i32);
+        Ok(batch.stamp(sender))
     }
 }
 

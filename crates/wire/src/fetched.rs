@@ -8,7 +8,7 @@ use std::io::{self, Read};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
-use ottla_model::{TimestampType, varint};
+use ottla_model::{TimestampMs, TimestampType, varint};
 
 use crate::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
 use crate::decompress::{self, OutputLimits, Scratch};
@@ -26,6 +26,14 @@ pub struct FetchedRecord<'a> {
     pub value: Option<&'a [u8]>,
     /// Names and values, in their order. A name may repeat.
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+}
+
+impl FetchedRecord<'_> {
+    /// The same record with this timestamp.
+    #[must_use]
+    pub fn at(self, time: TimestampMs) -> Self {
+        Self { timestamp: time.0, ..self }
+    }
 }
 
 /// A batch after decompression.

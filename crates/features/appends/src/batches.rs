@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence, TimestampMs, TopicId};
+use ottla_model::{ProducerIdAndEpoch, Sequence, TimestampMs, TopicId};
 use ottla_service::records::Partitioner;
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use ottla_wire::fetched::FetchedRecord;
 
 use crate::error::{BrokenRecord, SourceRefusal};
@@ -20,7 +20,7 @@ struct PartitionBacklog {
     /// Their indexes in the append. Never empty.
     indexes: VecDeque<usize>,
     /// The sequence of the first.
-    sequence: i32,
+    sequence: Sequence,
     /// It shrinks until the topic accepts the batches.
     batch_bytes_max: usize,
 }
@@ -52,7 +52,11 @@ impl<'a> UnsentRecords<'a> {
         check(record, partition, topic).map_err(|refusal| BrokenRecord { index, refusal })?;
         let name = *self.names.entry((topic.id, partition)).or_insert(record.topic);
         let batch_bytes_max = BATCH_BYTES.min(topic.batch_bytes_max.unwrap_or(usize::MAX));
-        let empty = || PartitionBacklog { indexes: VecDeque::new(), sequence: 0, batch_bytes_max };
+        let empty = || PartitionBacklog {
+            indexes: VecDeque::new(),
+            sequence: Sequence::ZERO,
+            batch_bytes_max,
+        };
         self.backlogs.entry((name, partition)).or_insert_with(empty).indexes.push_back(index);
         Ok(())
     }
@@ -86,42 +90,25 @@ impl<'a> UnsentRecords<'a> {
         topic: &'a str,
         partition: i32,
         backlog: &PartitionBacklog,
-        ProducerIdAndEpoch { id, epoch }: ProducerIdAndEpoch,
+        producer: ProducerIdAndEpoch,
     ) -> TransactionalBatch<'a> {
-        let time_of =
-            |record: &PositionedRecord<'_>| record.timestamp.map_or(self.now, TimestampMs);
-        let base_time = time_of(&self.records[backlog.indexes[0]]);
-        let producer = BatchProducer { id, epoch, base_sequence: Sequence(backlog.sequence) };
-        let mut stamp =
-            BatchStamp { producer, is_transactional: true, base_time, max_time: base_time };
-        let mut builder = BatchBuilder::default();
-        let mut count = 0;
-        for record in backlog.indexes.iter().map(|index| &self.records[*index]) {
-            let time = time_of(record);
-            let deltas = RecordDeltas { offset: count as i64, time_ms: time.0 - base_time.0 };
-            // The broker refuses a record that is too large, and that one alone.
-            let bytes_max = if count == 0 { usize::MAX } else { backlog.batch_bytes_max };
-            if !builder.push_at(&content(record), deltas, bytes_max) {
-                break;
-            }
-            stamp.max_time = stamp.max_time.max(time);
-            count += 1;
-        }
+        let contents = backlog.indexes.iter().map(|index| content(&self.records[*index], self.now));
+        let batch = PackedBatch::of_first(contents, backlog.batch_bytes_max);
+        let count = batch.count();
         let indexes = backlog.indexes.iter().take(count).copied().collect();
         TransactionalBatch {
             topic,
             partition,
             count,
             indexes,
-            bytes: builder.finish_stamped(stamp),
+            bytes: batch.stamp(BatchSender::Transactional(producer, backlog.sequence)),
         }
     }
 
     pub fn note_stored(&mut self, batch: &TransactionalBatch<'a>) {
         let backlog = self.backlog(batch);
         backlog.indexes.drain(..batch.count);
-        // Sequences wrap to 0.
-        backlog.sequence = backlog.sequence.wrapping_add(batch.count as i32) & i32::MAX;
+        backlog.sequence = backlog.sequence.plus(batch.count as i32);
         if backlog.indexes.is_empty() {
             self.backlogs.remove(&(batch.topic, batch.partition));
         }
@@ -161,12 +148,13 @@ fn check(
     if bytes > RECORD_BYTES_MAX { Err(SourceRefusal::TooLarge) } else { Ok(()) }
 }
 
-fn content<'a>(record: &PositionedRecord<'a>) -> FetchedRecord<'a> {
+fn content<'a>(record: &PositionedRecord<'a>, now: TimestampMs) -> FetchedRecord<'a> {
     let headers = record.headers.iter().map(|(name, value)| (&name[..], value.as_deref()));
     FetchedRecord {
+        offset: 0,
+        timestamp: record.timestamp.unwrap_or(now.0),
         key: record.key,
         value: record.value,
         headers: headers.collect(),
-        ..FetchedRecord::default()
     }
 }

@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use ottla_env::{compiled_once, delay, spawn_blocking};
-use ottla_model::{BatchProducer, NamespaceName, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use ottla_model::{NamespaceName, TimestampMs};
 use ottla_monitor::ClusterReporter;
 use ottla_monitor::inspection::NodeRequest;
 use ottla_service::Service;
 use ottla_wire::batch::Compression;
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use ottla_wire::fetched::FetchedRecord;
 use serde::Serialize;
 
@@ -24,9 +24,6 @@ use crate::point::MetricRecord;
 
 /// Every client library reads gzip without a further package.
 const GZIP_LEVEL: i32 = 1;
-
-const NO_PRODUCER: BatchProducer =
-    BatchProducer { id: ProducerId(-1), epoch: ProducerEpoch(-1), base_sequence: Sequence(-1) };
 
 /// A broker's part in `__ottla_metrics`.
 pub struct MetricsTopicWriter {
@@ -127,25 +124,22 @@ fn batches_by_namespace(
 }
 
 fn batches_of(points: &[MetricRecord], time: TimestampMs) -> io::Result<Vec<Bytes>> {
-    let mut builders: Vec<BatchBuilder> = Vec::new();
+    let mut records = Vec::new();
     for point in points {
-        let value = serde_json::to_vec(&TimedPoint { time: time.0, point })?;
-        let key = Some(point.name().as_bytes());
-        let record = FetchedRecord { key, value: Some(&value), ..FetchedRecord::default() };
-        if builders.last_mut().is_none_or(|last| !last.push(&record, BATCH_BYTES_MAX)) {
-            let mut next = BatchBuilder::default();
-            assert!(next.push(&record, usize::MAX), "an empty batch takes any record");
-            builders.push(next);
-        }
+        records.push((point.name(), serde_json::to_vec(&TimedPoint { time: time.0, point })?));
     }
-    let finish = |builder: BatchBuilder| {
-        let stamp = BatchStamp {
-            producer: NO_PRODUCER,
-            is_transactional: false,
-            base_time: time,
-            max_time: time,
-        };
-        Ok(builder.compressed(Compression::Gzip, GZIP_LEVEL)?.finish_stamped(stamp))
+    let batches = PackedBatch::of_all(
+        &records,
+        |(name, value)| FetchedRecord {
+            timestamp: time.0,
+            key: Some(name.as_bytes()),
+            value: Some(value),
+            ..FetchedRecord::default()
+        },
+        BATCH_BYTES_MAX,
+    );
+    let finish = |batch: PackedBatch| {
+        Ok(batch.compressed(Compression::Gzip, GZIP_LEVEL)?.stamp(BatchSender::Plain))
     };
-    builders.into_iter().map(finish).collect()
+    batches.into_iter().map(finish).collect()
 }

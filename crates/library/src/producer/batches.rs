@@ -5,22 +5,16 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
-use ottla_model::{BatchProducer, TimestampMs};
+use ottla_model::TimestampMs;
 use ottla_service::records::Partitioner;
 use ottla_wire::batch::Compression;
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch, USUAL_COMPRESSION_LEVEL};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::limits::{BATCH_BYTES, RECORD_BYTES_MAX, REQUEST_BYTES};
 use crate::options::Codec;
 use crate::record::{PartitionKey, Position, Record};
 use crate::source::KnownTopic;
-
-/// A level that costs little time, for gzip and zstd.
-const COMPRESSION_LEVEL: i32 = 3;
-
-/// The usual bytes of a record's lengths, offset and timestamp.
-const RECORD_OVERHEAD_BYTES: usize = 12;
 
 /// The first records that a partition waits for.
 pub(super) struct OutgoingBatch {
@@ -79,32 +73,20 @@ impl PendingRecords {
     /// The next batch of each partition, as far as they fit into a request.
     pub fn next_batches(
         &self,
-        producer_of: impl Fn(&PartitionKey) -> BatchProducer,
-        is_transactional: bool,
+        sender_of: impl Fn(&PartitionKey) -> BatchSender,
         codec: Codec,
     ) -> Result<Vec<OutgoingBatch>> {
         let mut batches = Vec::new();
         let mut request_bytes = 0;
         for (index, places) in &self.waiting {
             let partition = self.topic.key(*index);
-            let base_time = self.time_of(places[0]);
-            let producer = producer_of(&partition);
-            let mut stamp =
-                BatchStamp { producer, is_transactional, base_time, max_time: base_time };
-            let mut builder = BatchBuilder::with_capacity(self.expected_bytes(places));
-            let mut count = 0;
-            for place in places {
-                let time = self.time_of(*place);
-                let deltas = RecordDeltas { offset: count as i64, time_ms: time.0 - base_time.0 };
-                // The broker refuses a record that is too large, and that one alone.
-                let bytes_max = if count == 0 { usize::MAX } else { self.batch_bytes_max };
-                if !builder.push_at(&self.records[*place].content(), deltas, bytes_max) {
-                    break;
-                }
-                stamp.max_time = stamp.max_time.max(time);
-                count += 1;
-            }
-            let bytes = compress(builder, codec)?.finish_stamped(stamp);
+            let contents =
+                places.iter().map(|place| self.records[*place].content().at(self.time_of(*place)));
+            let batch = PackedBatch::of_first(contents, self.batch_bytes_max);
+            let batch = batch.compressed(compression_of(codec), USUAL_COMPRESSION_LEVEL);
+            let batch = batch.map_err(|error| Error::of(ErrorKind::Other, &error))?;
+            let count = batch.count();
+            let bytes = batch.stamp(sender_of(&partition));
             if bytes.len() > RECORD_BYTES_MAX {
                 let place = places[0];
                 let message = format!("record {place} has more than {RECORD_BYTES_MAX} bytes");
@@ -153,34 +135,17 @@ impl PendingRecords {
         self.batch_bytes_max = self.batch_bytes_max.min(batch.bytes.len()) / 2;
     }
 
-    /// The size of the next batch of these records. A buffer that grows would be copied, and mapped anew.
-    fn expected_bytes(&self, places: &VecDeque<usize>) -> usize {
-        let mut bytes = 0;
-        for record in places.iter().map(|place| &self.records[*place]) {
-            let parts = [&record.key, &record.value].into_iter().flatten();
-            bytes += RECORD_OVERHEAD_BYTES + parts.map(Bytes::len).sum::<usize>();
-            if bytes >= self.batch_bytes_max {
-                return self.batch_bytes_max;
-            }
-        }
-        bytes
-    }
-
     fn time_of(&self, place: usize) -> TimestampMs {
         self.records[place].timestamp.map_or(self.now, TimestampMs)
     }
 }
 
-fn compress(plain: BatchBuilder, codec: Codec) -> Result<BatchBuilder> {
-    let compression = match codec {
-        Codec::None => return Ok(plain),
+fn compression_of(codec: Codec) -> Compression {
+    match codec {
+        Codec::None => Compression::None,
         Codec::Gzip => Compression::Gzip,
         Codec::Snappy => Compression::Snappy,
         Codec::Lz4 => Compression::Lz4,
         Codec::Zstd => Compression::Zstd,
-    };
-    let packed = plain.clone().compressed(compression, COMPRESSION_LEVEL);
-    let packed = packed.map_err(|error| Error::of(ErrorKind::Other, &error))?;
-    // Random bytes grow, and might no longer fit.
-    Ok(if packed.bytes() < plain.bytes() { packed } else { plain })
+    }
 }

@@ -16,7 +16,8 @@ use kafka_protocol::messages::{
 };
 use ottla_client::kafka::{text, topic_name};
 use ottla_env::{Clock, Random};
-use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence};
+use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence};
+use ottla_wire::batch::packer::BatchSender;
 use tokio::time::Instant;
 
 use self::batches::{OutgoingBatch, PendingRecords};
@@ -40,7 +41,7 @@ pub struct Producer {
     /// The topics that it has written to, with the time of their look-up.
     topics: BTreeMap<String, (KnownTopic, Instant)>,
     /// The next sequence of each partition under the present epoch.
-    sequences: BTreeMap<PartitionKey, i32>,
+    sequences: BTreeMap<PartitionKey, Sequence>,
     /// Whether the sequences are in doubt, or the transaction lacks something.
     is_spoiled: bool,
     is_in_transaction: bool,
@@ -161,13 +162,14 @@ impl Producer {
 
     /// Sends the next batch of each partition, until each has an outcome.
     async fn send_round(&mut self, pending: &mut PendingRecords) -> Result<()> {
-        let ProducerIdAndEpoch { id, epoch } = self.identity;
-        let stamp_of = |key: &PartitionKey| {
-            let base_sequence = Sequence(self.sequences.get(key).copied().unwrap_or(0));
-            BatchProducer { id, epoch, base_sequence }
+        let sender_of = |key: &PartitionKey| {
+            let sequence = self.sequences.get(key).copied().unwrap_or(Sequence::ZERO);
+            match self.is_in_transaction {
+                true => BatchSender::Transactional(self.identity, sequence),
+                false => BatchSender::Idempotent(self.identity, sequence),
+            }
         };
-        let mut batches =
-            pending.next_batches(stamp_of, self.is_in_transaction, self.options.codec)?;
+        let mut batches = pending.next_batches(sender_of, self.options.codec)?;
         let mut retries = Retries::new(self.ottla.instance().timeout);
         loop {
             let error = match retries.bound(self.produce(pending, &batches)).await {
@@ -194,9 +196,9 @@ impl Producer {
         for (batch, outcome) in std::mem::take(batches).into_iter().zip(outcomes) {
             match outcome {
                 Ok(base_offset) => {
-                    let next = self.sequences.entry(batch.partition.clone()).or_default();
-                    // Sequences wrap to 0.
-                    *next = next.wrapping_add(batch.count as i32) & i32::MAX;
+                    let next =
+                        self.sequences.entry(batch.partition.clone()).or_insert(Sequence::ZERO);
+                    *next = next.plus(batch.count as i32);
                     pending.note_stored(&batch, base_offset);
                 }
                 Err(error) if error.is(Kafka::MessageTooLarge) && batch.count > 1 => {

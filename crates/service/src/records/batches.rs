@@ -4,16 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use ottla_model::TimestampMs;
 use ottla_wire::batch::Compression;
-use ottla_wire::batch::builder::{BatchBuilder, RecordDeltas};
+use ottla_wire::batch::packer::{PackedBatch, USUAL_COMPRESSION_LEVEL};
 use ottla_wire::key_hash::{java_hash, librdkafka_hash};
 
 use super::NewRecord;
 
 /// The bytes of a batch before its compression, unless one record has more, or the topic accepts less.
 pub(super) const BATCH_BYTES: usize = 512 << 10;
-
-/// A level that costs little time, for gzip and zstd.
-const COMPRESSION_LEVEL: i32 = 3;
 
 /// The rule that gives a record with a key its partition. The records without a key of one send share a partition,
 /// and the next send takes the next one.
@@ -55,31 +52,9 @@ pub(super) struct BatchRules {
 
 /// A batch without its producer and its sequence.
 pub(super) struct OpenBatch {
-    pub builder: BatchBuilder,
+    pub packed: PackedBatch,
     /// The positions of its records in the send.
     pub places: Vec<usize>,
-    pub base_time: TimestampMs,
-    pub max_time: TimestampMs,
-}
-
-impl OpenBatch {
-    /// Adds a record, unless the batch would exceed `bytes_max`, or cannot express its timestamp.
-    fn push(
-        &mut self,
-        place: usize,
-        record: &NewRecord,
-        time: TimestampMs,
-        bytes_max: usize,
-    ) -> bool {
-        let Some(time_ms) = time.0.checked_sub(self.base_time.0) else { return false };
-        let deltas = RecordDeltas { offset: self.places.len() as i64, time_ms };
-        let fits = self.builder.push_at(&record.content(), deltas, bytes_max);
-        if fits {
-            self.places.push(place);
-            self.max_time = self.max_time.max(time);
-        }
-        fits
-    }
 }
 
 /// The batches of each partition, in the order of the records.
@@ -87,29 +62,27 @@ pub(super) fn batches_of(
     records: &[NewRecord],
     rules: BatchRules,
 ) -> std::io::Result<BTreeMap<i32, VecDeque<OpenBatch>>> {
-    let mut partitions: BTreeMap<i32, VecDeque<OpenBatch>> = BTreeMap::new();
+    let mut places: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
     for (place, record) in records.iter().enumerate() {
         let chosen =
             || rules.partitioner.partition(record.key.as_deref(), rules.partitions, rules.turn);
-        let batches = partitions.entry(record.partition.unwrap_or_else(chosen)).or_default();
-        let time = record.timestamp.unwrap_or(rules.now);
-        if batches.back_mut().is_none_or(|last| !last.push(place, record, time, rules.bytes_max)) {
-            let builder = BatchBuilder::default();
-            let mut batch =
-                OpenBatch { builder, places: Vec::new(), base_time: time, max_time: time };
-            // The write path refuses a record that is too large, and that one alone.
-            assert!(batch.push(place, record, time, usize::MAX), "an empty batch takes any record");
-            batches.push_back(batch);
+        places.entry(record.partition.unwrap_or_else(chosen)).or_default().push(place);
+    }
+    let content = |place: &usize| {
+        let record = &records[*place];
+        record.content().at(record.timestamp.unwrap_or(rules.now))
+    };
+    let mut partitions: BTreeMap<i32, VecDeque<OpenBatch>> = BTreeMap::new();
+    for (partition, places) in places {
+        let mut unpacked = &places[..];
+        while !unpacked.is_empty() {
+            let packed = PackedBatch::of_first(unpacked.iter().map(content), rules.bytes_max);
+            let packed = packed.compressed(rules.compression, USUAL_COMPRESSION_LEVEL)?;
+            let (places, later) = unpacked.split_at(packed.count());
+            let batch = OpenBatch { packed, places: places.to_vec() };
+            partitions.entry(partition).or_default().push_back(batch);
+            unpacked = later;
         }
-    }
-    if rules.compression == Compression::None {
-        return Ok(partitions);
-    }
-    for batch in partitions.values_mut().flatten() {
-        let plain = std::mem::take(&mut batch.builder);
-        let packed = plain.clone().compressed(rules.compression, COMPRESSION_LEVEL)?;
-        // Random bytes grow, and might no longer fit.
-        batch.builder = if packed.bytes() < plain.bytes() { packed } else { plain };
     }
     Ok(partitions)
 }

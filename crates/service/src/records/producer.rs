@@ -11,11 +11,10 @@ use bytes::Bytes;
 use ottla_format::command::TransactionRefusal;
 use ottla_format::owned::{OwnedChange, OwnedCommit, OwnedOutcome};
 use ottla_model::{
-    BatchProducer, ClientName, Offset, PartitionId, PartitionIndex, ProducerEpoch,
-    ProducerIdAndEpoch, Sequence,
+    ClientName, Offset, PartitionId, PartitionIndex, ProducerEpoch, ProducerIdAndEpoch, Sequence,
 };
 use ottla_wire::batch::Compression;
-use ottla_wire::batch::builder::BatchStamp;
+use ottla_wire::batch::packer::BatchSender;
 use tokio::time::Instant;
 
 use super::batches::{BATCH_BYTES, BatchRules, OpenBatch, batches_of};
@@ -312,18 +311,15 @@ impl RecordProducer {
         let mut bytes = 0;
         queued.retain(|index, batches| {
             let Some(batch) = batches.pop_front_if(|_| bytes < ROUND_BYTES) else { return true };
-            let OpenBatch { builder, places, base_time, max_time } = batch;
+            let OpenBatch { packed, places } = batch;
             let partition = PartitionId { topic: topic.client_id(), index: PartitionIndex(*index) };
-            let base_sequence = self.sequences.get(&partition).copied().unwrap_or(Sequence::ZERO);
-            let ProducerIdAndEpoch { id, epoch } = self.producer;
-            let stamp = BatchStamp {
-                producer: BatchProducer { id, epoch, base_sequence },
-                is_transactional: self.is_in_transaction,
-                base_time,
-                max_time,
+            let sequence = self.sequences.get(&partition).copied().unwrap_or(Sequence::ZERO);
+            let sender = match self.is_in_transaction {
+                true => BatchSender::Transactional(self.producer, sequence),
+                false => BatchSender::Idempotent(self.producer, sequence),
             };
-            bytes += builder.bytes();
-            round.push(SealedBatch { partition, places, bytes: builder.finish_stamped(stamp) });
+            bytes += packed.bytes();
+            round.push(SealedBatch { partition, places, bytes: packed.stamp(sender) });
             !batches.is_empty()
         });
         round
@@ -331,8 +327,7 @@ impl RecordProducer {
 
     fn advance(&mut self, batch: &SealedBatch) {
         let next = self.sequences.entry(batch.partition).or_insert(Sequence::ZERO);
-        // Sequences wrap to 0.
-        next.0 = next.0.wrapping_add(batch.places.len() as i32) & i32::MAX;
+        *next = next.plus(batch.places.len() as i32);
     }
 
     /// Sends batches until each has an outcome. Returns each with its first offset, and whether it was repeated.

@@ -30,6 +30,7 @@
 mod abort_mark;
 pub mod builder;
 mod gap_mark;
+pub mod packer;
 
 pub use abort_mark::with_abort_mark;
 pub use gap_mark::with_gap_mark;

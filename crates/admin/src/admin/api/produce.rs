@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, ResourceType, Sequence};
+use ottla_model::ResourceType;
 use ottla_service::records::Partitioner;
 use ottla_service::{
     BatchRejection, FollowedRefusals, PartitionsOf, ProduceParams, ServiceErrorKind as Kind,
     TopicKey,
 };
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use ottla_wire::fetched::FetchedRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,9 +22,6 @@ use super::{ApiCall, ApiError, ApiResult, only};
 
 /// The wait for the record's commit, within the time of an operation.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(6);
-
-const NO_PRODUCER: BatchProducer =
-    BatchProducer { id: ProducerId(-1), epoch: ProducerEpoch(-1), base_sequence: Sequence(-1) };
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -89,23 +86,20 @@ async fn store(call: &ApiCall, record: &TypedRecord) -> ApiResult<ProducedPlace>
     // A typo creates no topic.
     only(service.describe_topics(&caller, vec![TopicKey::Name(&record.topic)], false).await)?;
     let (topic, batch_bytes_max) = service.topic_to_write(&caller, &record.topic).await?;
-    let content = record.content();
     let partition = record.partition.unwrap_or_else(|| {
-        Partitioner::Java.partition(content.key, topic.partitions, service.random().u64() as u32)
+        Partitioner::Java.partition(
+            record.content().key,
+            topic.partitions,
+            service.random().u64() as u32,
+        )
     });
     let too_large = |limit: &str| ApiError::invalid(format!("the record exceeds {limit}"));
-    let mut builder = BatchBuilder::default();
-    if !builder.push(&content, batch_bytes_max) {
+    let now = service.now();
+    let contents = std::iter::once(record).map(|record| record.content().at(now));
+    let batch = PackedBatch::of_first(contents, batch_bytes_max).stamp(BatchSender::Plain);
+    if batch.len() > batch_bytes_max {
         return Err(too_large(&format!("the topic's max.message.bytes of {batch_bytes_max}")));
     }
-    let now = service.now();
-    let stamp = BatchStamp {
-        producer: NO_PRODUCER,
-        is_transactional: false,
-        base_time: now,
-        max_time: now,
-    };
-    let batch = builder.finish_stamped(stamp);
     let buffer_bytes = batch.len();
     let memory = service.reserve_produce(&caller, buffer_bytes).await;
     let params = ProduceParams {

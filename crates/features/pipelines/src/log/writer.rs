@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ottla_env::delay;
-use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence};
+use ottla_model::{ProducerIdAndEpoch, Sequence};
 use ottla_service::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
 use ottla_service::records::NewRecord;
 use ottla_service::{
     BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, PendingProduce,
     ProduceParams, ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
 };
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use tokio::time::Instant;
 
 use super::PipelineAccess;
@@ -213,26 +213,11 @@ impl<'a> PipelineWriter<'a> {
         let now = self.access.service.now();
         let mut batches = Vec::new();
         let mut next = 0;
-        while next < records.len() {
-            let first = next;
-            let mut builder = BatchBuilder::default();
-            while next < records.len()
-                && builder.push(
-                    &records[next].content(),
-                    if next == first { usize::MAX } else { bytes_max },
-                )
-            {
-                next += 1;
-            }
-            let ProducerIdAndEpoch { id, epoch } = self.producer;
-            let producer = BatchProducer { id, epoch, base_sequence: Sequence(first as i32) };
-            let stamp =
-                BatchStamp { producer, is_transactional: true, base_time: now, max_time: now };
-            batches.push(RoundBatch {
-                place,
-                records: first..next,
-                bytes: builder.finish_stamped(stamp),
-            });
+        for batch in PackedBatch::of_all(records, |record| record.content().at(now), bytes_max) {
+            let records = next..next + batch.count();
+            let sender = BatchSender::Transactional(self.producer, Sequence(next as i32));
+            next = records.end;
+            batches.push(RoundBatch { place, records, bytes: batch.stamp(sender) });
         }
         batches
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_http_server::{HttpError, HttpResult};
-use ottla_model::{BatchProducer, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use ottla_model::TimestampMs;
 use ottla_service::client_errors::{
     ClientErrorKey, ClientErrors, ErrorClient, ErrorPersistence, ErrorResource,
 };
@@ -21,19 +21,13 @@ use ottla_service::{
     BatchRejection, Caller, ClientChannel, ClientTopic, FollowedRefusals, PartitionsOf,
     PendingProduce, ProduceParams, ServiceErrorKind as Kind, TopicKey,
 };
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use tokio::time::Instant;
 
 use crate::RestState;
 use crate::errors::{RECORD_REFUSED, RECORD_TOO_LARGE, failure, of_topic, unavailable};
 use crate::limits::{BATCH_BYTES, RETRY_TIME, ROUND_BYTES};
 use crate::metadata::find_partition;
-
-/// The bytes of a record besides its key, its value and its headers, at most.
-const RECORD_OVERHEAD_BYTES: usize = 24;
-
-const NO_PRODUCER: BatchProducer =
-    BatchProducer { id: ProducerId(-1), epoch: ProducerEpoch(-1), base_sequence: Sequence(-1) };
 
 /// The place and the time of a durable record.
 #[derive(Clone, Copy, Debug)]
@@ -154,8 +148,12 @@ impl<'a> TopicAppender<'a> {
                 break;
             }
             let Some(mut places) = runs.pop_front() else { continue };
-            let (bytes, count) =
-                build_batch(records, &places, self.batch_bytes_max.min(BATCH_BYTES));
+            let contents = places.iter().map(|place| &records[*place]);
+            let contents =
+                contents.map(|record| record.content().at(record.timestamp.unwrap_or_default()));
+            let batch = PackedBatch::of_first(contents, self.batch_bytes_max.min(BATCH_BYTES));
+            let count = batch.count();
+            let bytes = batch.stamp(BatchSender::Plain);
             if count < places.len() {
                 runs.push_front(places.split_off(count));
             }
@@ -222,35 +220,6 @@ impl<'a> TopicAppender<'a> {
             appended.rounds.push(AppendedRound { produce, places });
         }
     }
-}
-
-/// A batch of the first of these records, and their number. It has at least one, however long that is.
-fn build_batch(records: &[NewRecord], places: &[usize], bytes_max: usize) -> (Bytes, usize) {
-    let mut capacity = 0;
-    for record in places.iter().map(|place| &records[*place]) {
-        let content = [&record.key, &record.value].into_iter().flatten().map(Bytes::len);
-        capacity += RECORD_OVERHEAD_BYTES + content.sum::<usize>();
-        if capacity >= bytes_max {
-            break;
-        }
-    }
-    let mut builder = BatchBuilder::with_capacity(capacity);
-    let time_of = |place: &usize| records[*place].timestamp.unwrap_or_default();
-    let base_time = places.first().map(time_of).unwrap_or_default();
-    let mut max_time = base_time;
-    let mut count = 0;
-    for place in places {
-        // No timestamp is negative.
-        let deltas = RecordDeltas { offset: count as i64, time_ms: time_of(place).0 - base_time.0 };
-        let bytes_max = if count == 0 { usize::MAX } else { bytes_max };
-        if !builder.push_at(&records[*place].content(), deltas, bytes_max) {
-            break;
-        }
-        max_time = max_time.max(time_of(place));
-        count += 1;
-    }
-    let stamp = BatchStamp { producer: NO_PRODUCER, is_transactional: false, base_time, max_time };
-    (builder.finish_stamped(stamp), count)
 }
 
 impl AppendedRecords {
