@@ -9,10 +9,9 @@ use ottla_format::owned::{OwnedChange, OwnedDocuments, OwnedOutcome};
 use ottla_model::{ProducerIdAndEpoch, TimestampMs};
 use ottla_service::records::is_transient;
 use ottla_service::{
-    BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, ProduceParams, QuotaUse,
-    Service, ServiceError, ServiceErrorKind as Kind, TopicKey, TransactionalProducer,
+    AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, QuotaUse, Service,
+    ServiceError, ServiceErrorKind as Kind, TopicKey, TransactionalProducer,
 };
-use tokio::time::Instant;
 
 use crate::document::SOURCE_KEY;
 use crate::limits::{SERVICE_RETRY_TIME, SERVICE_ROUND_BYTES, SERVICE_TRANSACTION_TIMEOUT_MS};
@@ -89,8 +88,18 @@ impl SourcePort for ServiceSourcePort<'_> {
         &mut self,
         batches: &[TransactionalBatch<'_>],
     ) -> PortResult<Vec<PortResult<(), ServiceError>>, ServiceError> {
-        let buffer_bytes = batches.iter().map(|batch| batch.bytes.len()).sum();
-        let Ok(memory) = self.service.reserve_produce(self.caller, buffer_bytes).await else {
+        let addressed = batches.iter().map(|batch| AddressedBatch {
+            topic: TopicKey::Name(batch.topic),
+            partition: batch.partition,
+            bytes: batch.bytes.clone(),
+        });
+        let write = BatchWrite {
+            batches: addressed.collect(),
+            transactional_id: Some(self.name),
+            timeout: SERVICE_RETRY_TIME,
+        };
+        let Ok(produce) = self.service.write_batches(self.caller, &self.channel, write).await
+        else {
             let message = "the record exceeds the memory for writes; see produce.budget_bytes";
             let error = ServiceError::fixed(Kind::BatchTooLarge, message);
             // Only the longest batch is refused, so that the record at fault is found.
@@ -101,24 +110,6 @@ impl SourcePort for ServiceSourcePort<'_> {
             };
             return Ok(batches.iter().map(outcome_of).collect());
         };
-        let mut topics = Vec::new();
-        for of_topic in batches.chunk_by(|first, second| first.topic == second.topic) {
-            let partitions = of_topic.iter().map(|batch| (batch.partition, batch.bytes.clone()));
-            topics.push(PartitionsOf::new(TopicKey::Name(of_topic[0].topic), partitions));
-        }
-        let params = ProduceParams {
-            topics,
-            acks: -1,
-            transactional_id: Some(self.name),
-            adds_partitions: true,
-            follows: FollowedRefusals::Never,
-            timeout: SERVICE_RETRY_TIME,
-            arrival: Instant::now(),
-            allows_zstd: true,
-            buffer_bytes,
-            memory: Some(memory),
-        };
-        let produce = self.service.produce(self.caller, &self.channel, params).await;
         let outcomes = produce.outcomes().await.into_iter().flatten();
         Ok(outcomes.map(|(_, outcome)| outcome.map(drop).map_err(of_rejection)).collect())
     }

@@ -23,9 +23,8 @@ use super::{GroupConsumer, NewRecord, Partitioner};
 use crate::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::service::{
-    Caller, ClientChannel, ClientTopic, CommitTransaction, FollowedRefusals, OwnedAttempt,
-    PartitionsOf, ProduceParams, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
-    TransactionalProducer,
+    AddressedBatch, BatchWrite, Caller, ClientChannel, ClientTopic, CommitTransaction,
+    OwnedAttempt, Service, ServiceError, ServiceErrorKind as Kind, TopicKey, TransactionalProducer,
 };
 
 /// The bytes of batches that are in flight at once, unless one has more.
@@ -356,28 +355,22 @@ impl RecordProducer {
     }
 
     async fn produce(&self, round: &[SealedBatch]) -> Vec<Result<Offset, ServiceError>> {
-        let bytes = round.iter().map(|batch| batch.bytes.len()).sum();
-        let Ok(memory) = self.service.reserve_produce(&self.caller, bytes).await else {
+        let batches = round.iter().map(|batch| AddressedBatch {
+            topic: TopicKey::Id(batch.partition.topic),
+            partition: batch.partition.index.0,
+            bytes: batch.bytes.clone(),
+        });
+        let write = BatchWrite {
+            batches: batches.collect(),
+            transactional_id: self.options.transactional_id.as_ref().map(ClientName::as_str),
+            timeout: REQUEST_WAIT_MAX,
+        };
+        let Ok(produce) = self.service.write_batches(&self.caller, &self.channel, write).await
+        else {
             let message = "the records exceed the memory for writes; see produce.budget_bytes";
             return vec![Err(ServiceError::fixed(Kind::BatchTooLarge, message)); round.len()];
         };
-        let topics = round.iter().map(|SealedBatch { partition, bytes, .. }| {
-            PartitionsOf::new(TopicKey::Id(partition.topic), [(partition.index.0, bytes.clone())])
-        });
-        let params = ProduceParams {
-            topics: topics.collect(),
-            acks: -1,
-            transactional_id: self.options.transactional_id.as_ref().map(ClientName::as_str),
-            adds_partitions: true,
-            follows: FollowedRefusals::Never,
-            timeout: REQUEST_WAIT_MAX,
-            arrival: Instant::now(),
-            allows_zstd: true,
-            buffer_bytes: bytes,
-            memory: Some(memory),
-        };
-        let outcomes =
-            self.service.produce(&self.caller, &self.channel, params).await.outcomes().await;
+        let outcomes = produce.outcomes().await;
         let results = outcomes.into_iter().flatten().zip(round).map(|((_, outcome), batch)| {
             let result = outcome.map(|stored| stored.base_offset);
             result.map_err(|rejection| rejection.error).inspect_err(|error| self.note(batch, error))

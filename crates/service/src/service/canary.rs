@@ -57,7 +57,12 @@ impl Service {
         let context = &self.context;
         let value = format!("broker {} {:016x}", context.options.node_id, context.random.u64());
         let batch = batch_of_value(value.into(), context.clock.now().0);
-        let offset = self.produce_own(&caller, (TopicKey::Name(TOPIC), 0), batch.clone()).await?;
+        let addressed = super::AddressedBatch {
+            topic: TopicKey::Name(TOPIC),
+            partition: 0,
+            bytes: batch.clone(),
+        };
+        let offset = self.produce_own(&caller, addressed).await?;
         let wanted =
             [(TopicKey::Name(TOPIC), WantedPartition { index: 0, offset: offset.0, max_bytes: 1 })];
         let options = FetchOptions {

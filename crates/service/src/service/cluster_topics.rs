@@ -64,8 +64,9 @@ impl Service {
             let message = "a topic from an earlier release has the name __ottla_metrics: delete it";
             return Err(ServiceError::fixed(Kind::TopicExists, message));
         }
-        for batch in batches {
-            own.produce_own(&caller, (TopicKey::Id(topic), 0), batch).await?;
+        for bytes in batches {
+            let batch = super::AddressedBatch { topic: TopicKey::Id(topic), partition: 0, bytes };
+            own.produce_own(&caller, batch).await?;
         }
         Ok(())
     }

@@ -23,6 +23,7 @@
 //! | `resolver` | names and ids of topics and groups |
 //! | `channel` | the state between the produces and fetches of one client |
 //! | `produce`, `fetch` | records |
+//! | `local_batches` | the same for code in the broker's process |
 //! | `offsets` | offsets of partitions; the deletion of records |
 //! | `topics` | creates, grows, deletes and describes topics |
 //! | `configs`, `entity_configs`, `group_configs` | describes and alters configs |
@@ -73,6 +74,7 @@ mod forwarding;
 mod group_configs;
 mod groups;
 mod jobs;
+mod local_batches;
 mod metering;
 mod mirrors;
 mod namespace_documents;
@@ -121,6 +123,7 @@ pub use groups::{
     CommitAuthor, CommitTransaction, ConsumerGroupSummary, GroupOffsetsFailure,
     GroupOffsetsRequest, GroupOffsetsResult, GroupService, TopicOffsets,
 };
+pub use local_batches::{AddressedBatch, BatchWrite};
 pub use metering::QuotaUse;
 pub use mirrors::MirrorService;
 pub use namespace_documents::{NamespaceDocuments, RegistryScope};

@@ -3,14 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_model::{Offset, Principal};
-use tokio::time::Instant;
 
-use super::{
-    Caller, FollowedRefusals, PartitionsOf, ProduceParams, Service, ServiceError,
-    ServiceErrorKind as Kind, TopicKey,
-};
+use super::{AddressedBatch, BatchWrite, Caller, Service, ServiceError, ServiceErrorKind as Kind};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::security::BrokerSecurity;
 
@@ -30,26 +25,15 @@ impl Service {
     pub(super) async fn produce_own(
         &self,
         caller: &Caller,
-        (topic, index): (TopicKey<'_>, i32),
-        batch: Bytes,
+        batch: AddressedBatch<'_>,
     ) -> Result<Offset, ServiceError> {
-        let params = ProduceParams {
-            acks: -1,
-            transactional_id: None,
-            adds_partitions: false,
-            follows: FollowedRefusals::Never,
-            timeout: REQUEST_WAIT_MAX,
-            arrival: Instant::now(),
-            allows_zstd: true,
-            buffer_bytes: batch.len(),
-            memory: Some(
-                self.reserve_produce(caller, batch.len()).await.map_err(|_| Kind::NotStored)?,
-            ),
-            topics: vec![PartitionsOf::new(topic, [(index, batch)])],
-        };
+        let write =
+            BatchWrite { batches: vec![batch], transactional_id: None, timeout: REQUEST_WAIT_MAX };
         let mut channel = self.open_channel(caller);
         channel.is_own = true;
-        let outcomes = self.produce(caller, &channel, params).await.outcomes().await;
+        let produce =
+            self.write_batches(caller, &channel, write).await.map_err(|_| Kind::NotStored)?;
+        let outcomes = produce.outcomes().await;
         let (_, outcome) = outcomes.into_iter().flatten().next().expect("a batch has an outcome");
         outcome.map(|stored| stored.base_offset).map_err(|rejection| rejection.error)
     }

@@ -8,14 +8,12 @@ use axum::http::StatusCode;
 use ottla_model::ResourceType;
 use ottla_service::records::Partitioner;
 use ottla_service::{
-    BatchRejection, FollowedRefusals, PartitionsOf, ProduceParams, ServiceErrorKind as Kind,
-    TopicKey,
+    AddressedBatch, BatchRejection, BatchWrite, ServiceErrorKind as Kind, TopicKey,
 };
 use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use ottla_wire::fetched::FetchedRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::table::integer;
 use super::{ApiCall, ApiError, ApiResult, only};
@@ -100,22 +98,12 @@ async fn store(call: &ApiCall, record: &TypedRecord) -> ApiResult<ProducedPlace>
     if batch.len() > batch_bytes_max {
         return Err(too_large(&format!("the topic's max.message.bytes of {batch_bytes_max}")));
     }
-    let buffer_bytes = batch.len();
-    let memory = service.reserve_produce(&caller, buffer_bytes).await;
-    let params = ProduceParams {
-        topics: vec![PartitionsOf::new(TopicKey::Id(topic.client_id()), [(partition, batch)])],
-        acks: -1,
-        transactional_id: None,
-        adds_partitions: false,
-        follows: FollowedRefusals::Never,
-        timeout: WRITE_TIME_MAX,
-        arrival: Instant::now(),
-        allows_zstd: true,
-        buffer_bytes,
-        memory: Some(memory.map_err(|_| too_large("produce.budget_bytes"))?),
-    };
+    let batch = AddressedBatch { topic: TopicKey::Id(topic.client_id()), partition, bytes: batch };
+    let write =
+        BatchWrite { batches: vec![batch], transactional_id: None, timeout: WRITE_TIME_MAX };
     let channel = service.open_channel(&caller);
-    let outcomes = service.produce(&caller, &channel, params).await.outcomes().await;
+    let produce = service.write_batches(&caller, &channel, write).await;
+    let outcomes = produce.map_err(|_| too_large("produce.budget_bytes"))?.outcomes().await;
     let (_, outcome) = only(outcomes.into_iter().flatten().collect());
     Ok(ProducedPlace { partition, offset: outcome.map_err(refusal)?.base_offset.0 })
 }

@@ -11,8 +11,8 @@ use ottla_model::{ProducerIdAndEpoch, Sequence};
 use ottla_service::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
 use ottla_service::records::NewRecord;
 use ottla_service::{
-    BatchRejection, Caller, ClientChannel, FollowedRefusals, PartitionsOf, PendingProduce,
-    ProduceParams, ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
+    AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, PendingProduce,
+    ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
 };
 use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use tokio::time::Instant;
@@ -228,32 +228,22 @@ impl<'a> PipelineWriter<'a> {
         topics: &[TargetTopic],
         batches: &[RoundBatch],
     ) -> PipelineResult<PendingProduce> {
-        let service = self.access.service;
-        let bytes = batches.iter().map(|batch| batch.bytes.len()).sum();
-        let memory = service.reserve_produce(caller, bytes).await.map_err(|_| {
+        let addressed = batches.iter().map(|batch| AddressedBatch {
+            topic: TopicKey::Id(topics[batch.place.target].id),
+            partition: batch.place.partition,
+            bytes: batch.bytes.clone(),
+        });
+        let write = BatchWrite {
+            batches: addressed.collect(),
+            transactional_id: Some(&self.id),
+            timeout: REQUEST_TIMEOUT,
+        };
+        self.access.service.write_batches(caller, &self.channel, write).await.map_err(|_| {
+            let bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
             PipelineError::conflict(format!(
                 "a write of {bytes} bytes exceeds produce.budget_bytes: raise it"
             ))
-        })?;
-        let partitions = batches.iter().map(|RoundBatch { place, bytes, .. }| {
-            PartitionsOf::new(
-                TopicKey::Id(topics[place.target].id),
-                [(place.partition, bytes.clone())],
-            )
-        });
-        let params = ProduceParams {
-            topics: partitions.collect(),
-            acks: -1,
-            transactional_id: Some(&self.id),
-            adds_partitions: true,
-            follows: FollowedRefusals::Never,
-            timeout: REQUEST_TIMEOUT,
-            arrival: Instant::now(),
-            allows_zstd: true,
-            buffer_bytes: bytes,
-            memory: Some(memory),
-        };
-        Ok(service.produce(caller, &self.channel, params).await)
+        })
     }
 }
 

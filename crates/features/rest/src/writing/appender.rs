@@ -18,11 +18,10 @@ use ottla_service::client_errors::{
 };
 use ottla_service::records::{NewRecord, Partitioner};
 use ottla_service::{
-    BatchRejection, Caller, ClientChannel, ClientTopic, FollowedRefusals, PartitionsOf,
-    PendingProduce, ProduceParams, ServiceErrorKind as Kind, TopicKey,
+    AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, ClientTopic, PendingProduce,
+    ServiceErrorKind as Kind, TopicKey,
 };
 use ottla_wire::batch::packer::{BatchSender, PackedBatch};
-use tokio::time::Instant;
 
 use crate::RestState;
 use crate::errors::{RECORD_REFUSED, RECORD_TOO_LARGE, failure, of_topic, unavailable};
@@ -182,26 +181,21 @@ impl<'a> TopicAppender<'a> {
             return;
         }
         let service = &self.state.backend.service;
-        let buffer_bytes = batches.iter().map(|batch| batch.bytes.len()).sum();
-        let Ok(memory) = service.reserve_produce(self.caller, buffer_bytes).await else {
+        let addressed = batches.iter().map(|batch| AddressedBatch {
+            topic: TopicKey::Id(self.topic.client_id()),
+            partition: batch.partition,
+            bytes: batch.bytes.clone(),
+        });
+        let write = BatchWrite {
+            batches: addressed.collect(),
+            transactional_id: None,
+            timeout: RETRY_TIME,
+        };
+        let Ok(produce) = service.write_batches(self.caller, &self.channel, write).await else {
             let message = "the record exceeds the memory for writes; see produce.budget_bytes";
             let error = failure(RECORD_TOO_LARGE, message);
             return batches.iter().for_each(|batch| appended.fail(&batch.places, &error));
         };
-        let partitions = batches.iter().map(|batch| (batch.partition, batch.bytes.clone()));
-        let params = ProduceParams {
-            topics: vec![PartitionsOf::new(TopicKey::Id(self.topic.client_id()), partitions)],
-            acks: -1,
-            transactional_id: None,
-            adds_partitions: false,
-            follows: FollowedRefusals::Never,
-            timeout: RETRY_TIME,
-            arrival: Instant::now(),
-            allows_zstd: true,
-            buffer_bytes,
-            memory: Some(memory),
-        };
-        let produce = service.produce(self.caller, &self.channel, params).await;
         let mut places = Vec::with_capacity(batches.len());
         for (batch, rejection) in batches.into_iter().zip(produce.rejected_batches()) {
             let Some(rejection) = rejection else {

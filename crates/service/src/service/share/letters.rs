@@ -232,7 +232,12 @@ impl Service {
             return Ok(false);
         };
         let bytes = batch.builder.finish(producer, context.clock.now());
-        self.produce_own(caller, (TopicKey::Id(target.topic), target.index.0), bytes).await?;
+        let topic = TopicKey::Id(target.topic);
+        self.produce_own(
+            caller,
+            crate::service::AddressedBatch { topic, partition: target.index.0, bytes },
+        )
+        .await?;
         context.metrics.share().letters.add(batch.count as u64);
         Ok(true)
     }
