@@ -7,10 +7,10 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{BrokerId, FetchRequest};
-use ottla_wire::batch;
 use ottla_wire::cut_filter::{CutFilter, NextFetch};
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
+use ottla_wire::fetched::{FetchedRecord, PlainBatch};
+use ottla_wire::fetched_batches::FetchedBatches;
 
 use crate::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
 use crate::failure::Failure;
@@ -87,20 +87,22 @@ impl TopicReader {
         mut accept: impl FnMut(i32, &FetchedRecord<'_>) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let (wanted, isolation) = self.next_fetch();
-        let (mut refused, mut trimmed) = (None, Vec::new());
+        let mut refused = None;
+        let mut trimmed = Vec::new();
         for (partition, data) in fetch(client, &wanted, FETCH_BYTES, isolation).await? {
-            let (number, records) = (partition.1, data.records.unwrap_or_default());
+            let number = partition.1;
+            let records = data.records.unwrap_or_default();
             match data.error_code {
                 0 if records.is_empty() => self
                     .end_at_open_transaction(number, data.last_stable_offset..data.high_watermark),
                 0 if self.scan(number, &records)? => self.retries = None,
                 0 => {
-                    (self.first, self.retries) = (number.saturating_add(1), None);
+                    self.first = number.saturating_add(1);
+                    self.retries = None;
                     let listed = data.aborted_transactions.iter().flatten();
-                    let aborted = AbortedProducers::new(
-                        listed.map(|one| (one.producer_id.0, one.first_offset)).collect(),
-                    );
-                    if !self.deliver(number, (&records, aborted), &mut accept)? {
+                    let aborted = listed.map(|one| (one.producer_id.0, one.first_offset)).collect();
+                    let batches = FetchedBatches { bytes: records, aborted };
+                    if !self.deliver(number, &batches, &mut accept)? {
                         self.unread.retain(|_, range| !range.is_empty());
                         return Ok(false);
                     }
@@ -172,7 +174,7 @@ impl TopicReader {
     fn deliver(
         &mut self,
         partition: i32,
-        (batches, mut aborted): (&[u8], AbortedProducers),
+        batches: &FetchedBatches,
         accept: &mut impl FnMut(i32, &FetchedRecord<'_>) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let Some(unread) = self.unread.get_mut(&partition) else { return Ok(true) };
@@ -183,16 +185,15 @@ impl TopicReader {
                  batch: {reason}; `ottla fsck --deep` checks the stored records"
             ))
         };
-        for batch in batch::walk(batches) {
+        for batch in batches.iter() {
             if unread.is_empty() {
                 break;
             }
-            let (header, bytes) =
-                batch.map_err(|error| damaged(unread.start, error.to_string()))?;
-            let plain = PlainBatch::new(bytes, &mut self.scratch)
+            let batch = batch.map_err(|error| damaged(unread.start, error.to_string()))?;
+            let plain = PlainBatch::new(batch.bytes, &mut self.scratch)
                 .map_err(|error| damaged(unread.start, format!("{error:#}")))?;
-            let is_wanted = !aborted.is_aborted(&header)
-                && self.cuts.get(&partition).is_none_or(|cuts| cuts.admits(&header));
+            let is_wanted = batch.is_visible()
+                && self.cuts.get(&partition).is_none_or(|cuts| cuts.admits(&batch.header));
             for record in plain.records_within(RECORD_HEADERS_MAX + 1).filter(|_| is_wanted) {
                 let malformed = || damaged(unread.start, "a record is malformed".to_owned());
                 let mut record = record.ok_or_else(malformed)?;
@@ -212,7 +213,7 @@ impl TopicReader {
                     return Ok(false);
                 }
             }
-            unread.start = unread.start.max(end_of(&header));
+            unread.start = unread.start.max(batch.end());
         }
         Ok(true)
     }

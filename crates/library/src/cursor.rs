@@ -7,8 +7,7 @@ use std::time::Duration;
 use ottla_client::topics::{EARLIEST, LATEST};
 use ottla_env::delay;
 use ottla_storage::read::IsolationLevel;
-use ottla_wire::batch;
-use ottla_wire::fetched::{AbortedProducers, end_of};
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 
 use crate::error::{Error, Result};
@@ -91,9 +90,8 @@ impl Cursor {
         let mut failure = None;
         for ((key, position), part) in wanted.iter_mut().zip(parts) {
             match part {
-                FetchedPart::Batches(bytes, aborted) => {
-                    failure =
-                        decode(&mut decoder, (key, position), &bytes, aborted).err().or(failure);
+                FetchedPart::Batches(batches) => {
+                    failure = decode(&mut decoder, key, position, &batches).err().or(failure);
                 }
                 FetchedPart::DeletedUntil(offset) => *position = offset,
                 FetchedPart::OutOfRange => missing.push(key.clone()),
@@ -121,22 +119,21 @@ impl Cursor {
 /// Adds the records from a position on, and moves it behind them.
 fn decode(
     decoder: &mut RecordDecoder,
-    (key, position): (&PartitionKey, &mut i64),
-    bytes: &[u8],
-    aborted: Vec<(i64, i64)>,
+    key: &PartitionKey,
+    position: &mut i64,
+    batches: &FetchedBatches,
 ) -> Result<()> {
-    let mut aborted = AbortedProducers::new(aborted);
-    for batch in batch::walk(bytes) {
+    for batch in batches.iter() {
         if decoder.is_full() {
             break;
         }
-        let (header, batch) = batch.map_err(|error| key.damage(&error))?;
-        if !aborted.is_aborted(&header) {
+        let batch = batch.map_err(|error| key.damage(&error))?;
+        if batch.is_visible() {
             let before = decoder.records.len();
-            let added = decoder.add(key, batch, |offset| (offset >= *position).then_some(0));
+            let added = decoder.add(key, batch.bytes, |offset| (offset >= *position).then_some(0));
             added.inspect_err(|_| decoder.records.truncate(before))?;
         }
-        *position = end_of(&header).max(*position);
+        *position = batch.end().max(*position);
     }
     Ok(())
 }

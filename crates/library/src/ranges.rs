@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use ottla_env::{compiled_once, delay};
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
-use ottla_wire::batch;
-use ottla_wire::fetched::{AbortedProducers, end_of};
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -155,8 +154,8 @@ impl RangeFetcher {
         let mut fetched = Vec::new();
         for ((range, (key, _)), part) in ranges.iter().zip(&wanted).zip(parts) {
             fetched.push(match part {
-                FetchedPart::Batches(bytes, aborted) => {
-                    decode(&mut decoder, key, &range.offsets, &bytes, aborted)?
+                FetchedPart::Batches(batches) => {
+                    decode(&mut decoder, key, &range.offsets, &batches)?
                 }
                 FetchedPart::OutOfRange | FetchedPart::DeletedUntil(_) => FetchedRange::OutOfRange,
                 FetchedPart::Failed(error) if error.kind() == ErrorKind::NotFound => {
@@ -215,21 +214,19 @@ fn decode(
     decoder: &mut RecordDecoder,
     key: &PartitionKey,
     offsets: &Range<i64>,
-    bytes: &[u8],
-    aborted: Vec<(i64, i64)>,
+    batches: &FetchedBatches,
 ) -> Result<FetchedRange> {
-    let mut aborted = AbortedProducers::new(aborted);
     let mut next = offsets.start;
-    for batch in batch::walk(bytes) {
+    for batch in batches.iter() {
         if decoder.is_full() || next >= offsets.end {
             break;
         }
-        let (header, batch) = batch.map_err(|error| key.damage(&error))?;
-        if !aborted.is_aborted(&header) {
+        let batch = batch.map_err(|error| key.damage(&error))?;
+        if batch.is_visible() {
             let wanted = next..offsets.end;
-            decoder.add(key, batch, |offset| wanted.contains(&offset).then_some(0))?;
+            decoder.add(key, batch.bytes, |offset| wanted.contains(&offset).then_some(0))?;
         }
-        next = end_of(&header).clamp(next, offsets.end);
+        next = batch.end().clamp(next, offsets.end);
     }
     Ok(FetchedRange::Records { records: std::mem::take(&mut decoder.records), next })
 }

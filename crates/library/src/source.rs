@@ -18,6 +18,7 @@ use ottla_model::{NamespaceName, Offset, PartitionId, PartitionIndex, TimestampM
 use ottla_node::{BucketReader, BucketReaderError, ReadOnlyFetch};
 use ottla_object_io::ClaimError;
 use ottla_storage::read::{FetchPartition, IsolationLevel, ReadError};
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -64,8 +65,7 @@ impl KnownTopic {
 
 /// The result of a fetch for one partition.
 pub(crate) enum FetchedPart {
-    /// Whole batches, with the producer and the first offset of each aborted transaction among them.
-    Batches(Bytes, Vec<(i64, i64)>),
+    Batches(FetchedBatches),
     /// The partition lacks the offset.
     OutOfRange,
     /// The records before this offset are deleted.
@@ -221,7 +221,10 @@ impl RecordSource {
             let aborted = data.aborted_transactions.iter().flatten();
             let aborted = aborted.map(|one| (one.producer_id.0, one.first_offset)).collect();
             match check(key, data.error_code, None) {
-                Ok(()) => FetchedPart::Batches(data.records.unwrap_or_default(), aborted),
+                Ok(()) => FetchedPart::Batches(FetchedBatches {
+                    bytes: data.records.unwrap_or_default(),
+                    aborted,
+                }),
                 Err(error) if error.is(Kafka::OffsetOutOfRange) => FetchedPart::OutOfRange,
                 Err(error) => FetchedPart::Failed(error),
             }
@@ -311,10 +314,7 @@ async fn fetch_from(
     let fetched = bucket.fetch(&partitions, (POLL_BYTES, isolation), deadline).await;
     let parts = fetched.map_err(|error| of_bucket(&error))?.into_iter().zip(wanted);
     let parts = parts.map(|(fetched, (key, _))| match fetched {
-        ReadOnlyFetch::Records(records) => {
-            let aborted = records.aborted.iter().map(|(producer, first)| (producer.0, first.0));
-            FetchedPart::Batches(records.pieces.concat().into(), aborted.collect())
-        }
+        ReadOnlyFetch::Records(records) => FetchedPart::Batches(records.joined()),
         ReadOnlyFetch::DeletedUntil(offset) => FetchedPart::DeletedUntil(offset.0),
         ReadOnlyFetch::Failed(ReadError::OffsetOutOfRange) => FetchedPart::OutOfRange,
         ReadOnlyFetch::Failed(error) => FetchedPart::Failed(of_read(key, &error)),

@@ -4,9 +4,8 @@ use std::collections::VecDeque;
 
 use ottla_format::cut::SplitPiece;
 use ottla_storage::read::IsolationLevel;
-use ottla_wire::batch;
 use ottla_wire::cut_filter::{CutFilter, NextFetch};
-use ottla_wire::fetched::{AbortedProducers, end_of};
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -146,10 +145,10 @@ impl PieceCursor {
     fn accept(&mut self, part: FetchedPart, decoder: &mut RecordDecoder) -> Result<()> {
         let key = &self.key;
         let missing = match part {
-            FetchedPart::Batches(bytes, _) if self.filter.is_scanning() => {
-                return self.filter.scan(&bytes).map_err(|error| key.damage(&error));
+            FetchedPart::Batches(batches) if self.filter.is_scanning() => {
+                return self.filter.scan(&batches.bytes).map_err(|error| key.damage(&error));
             }
-            FetchedPart::Batches(bytes, aborted) => return self.decode(&bytes, aborted, decoder),
+            FetchedPart::Batches(batches) => return self.decode(&batches, decoder),
             FetchedPart::DeletedUntil(_) | FetchedPart::OutOfRange => format!(
                 "{key}: offset {} of the split is deleted; a cut with a hold keeps its records",
                 self.next_fetch().offset
@@ -163,25 +162,20 @@ impl PieceCursor {
     }
 
     /// Adds the records of the piece, and moves the position behind them.
-    fn decode(
-        &mut self,
-        bytes: &[u8],
-        aborted: Vec<(i64, i64)>,
-        decoder: &mut RecordDecoder,
-    ) -> Result<()> {
-        let mut aborted = AbortedProducers::new(aborted);
-        for batch in batch::walk(bytes) {
+    fn decode(&mut self, batches: &FetchedBatches, decoder: &mut RecordDecoder) -> Result<()> {
+        for batch in batches.iter() {
             if decoder.is_full() || !self.has_more() {
                 break;
             }
-            let (header, batch) = batch.map_err(|error| self.key.damage(&error))?;
-            if !aborted.is_aborted(&header) && self.filter.admits(&header) {
+            let batch = batch.map_err(|error| self.key.damage(&error))?;
+            if batch.is_visible() && self.filter.admits(&batch.header) {
                 let wanted = self.position..self.end;
                 let before = decoder.records.len();
-                let added = decoder.add(&self.key, batch, |at| wanted.contains(&at).then_some(0));
+                let added =
+                    decoder.add(&self.key, batch.bytes, |at| wanted.contains(&at).then_some(0));
                 added.inspect_err(|_| decoder.records.truncate(before))?;
             }
-            self.position = end_of(&header).max(self.position);
+            self.position = batch.end().max(self.position);
         }
         Ok(())
     }

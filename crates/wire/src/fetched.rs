@@ -3,7 +3,6 @@
 //! The decoder of `kafka-protocol` keeps one header of each name, and fails at a name that is no text. This one keeps
 //! everything. [`crate::records`] describes the layout.
 
-use std::collections::BTreeSet;
 use std::io::{self, Read};
 
 use bytes::{Bytes, BytesMut};
@@ -95,32 +94,6 @@ impl PlainBatch {
             }
             Some(record)
         })
-    }
-}
-
-/// The aborted transactions of one partition in a response, while its batches pass.
-pub struct AbortedProducers {
-    /// Those that have not begun yet, the first one last.
-    listed: Vec<(i64, i64)>,
-    begun: BTreeSet<i64>,
-}
-
-impl AbortedProducers {
-    /// Takes the producer id and the first offset of each.
-    pub fn new(mut listed: Vec<(i64, i64)>) -> Self {
-        listed.sort_by_key(|(_, first)| std::cmp::Reverse(*first));
-        Self { listed, begun: BTreeSet::new() }
-    }
-
-    /// Whether the next batch belongs to one of them. A marker ends its transaction.
-    pub fn is_aborted(&mut self, header: &BatchHeader) -> bool {
-        while let Some((producer, _)) = self.listed.pop_if(|(_, first)| *first < end_of(header)) {
-            self.begun.insert(producer);
-        }
-        match header.is_control() {
-            true => self.begun.remove(&header.producer_id),
-            false => header.is_transactional() && self.begun.contains(&header.producer_id),
-        }
     }
 }
 

@@ -15,7 +15,7 @@
 //! seconds and gigabytes.
 //!
 //! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`messages`], [`response`], [`fetch_response`], [`share_fetch_response`],
-//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`cut_filter`], [`record_cursor`], [`otlp`], [`owned`], [`limits`].
+//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`fetched_batches`], [`cut_filter`], [`record_cursor`], [`otlp`], [`owned`], [`limits`].
 
 pub mod apis;
 pub mod batch;
@@ -26,6 +26,7 @@ pub mod cut_filter;
 pub mod decompress;
 pub mod fetch_response;
 pub mod fetched;
+pub mod fetched_batches;
 pub mod frame;
 pub mod key_hash;
 pub mod limits;

@@ -72,6 +72,7 @@ use ottla_control_api::{CallError, ExtentQueries, PartitionBounds};
 use ottla_model::{ClientKey, ClusterId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use ottla_object_io::{Store, StoreError};
 use ottla_telemetry::Metrics;
+use ottla_wire::fetched_batches::FetchedBatches;
 use thiserror::Error;
 
 use crate::budget::{Budget, BudgetMetrics, MemoryScale};
@@ -221,6 +222,18 @@ pub struct FetchedRecords {
     pub next_offset: Option<Offset>,
     /// For a read of committed records: the producers and first offsets of the aborted transactions among them.
     pub aborted: Vec<(ProducerId, Offset)>,
+}
+
+impl FetchedRecords {
+    /// Copies the pieces into one buffer, for a reader that decodes them.
+    pub fn joined(&self) -> FetchedBatches {
+        FetchedBatches { bytes: self.pieces.concat().into(), aborted: self.aborted_transactions() }
+    }
+
+    /// The list `aborted`, with the numbers of Kafka's protocol.
+    pub fn aborted_transactions(&self) -> Vec<(i64, i64)> {
+        self.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect()
+    }
 }
 
 /// Why records could not be read.

@@ -9,7 +9,8 @@ use ottla_model::{Offset, PartitionId};
 use ottla_service::{IsolationLevel, MirrorService};
 use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, PlainBatch, end_of, marker_commits};
+use ottla_wire::fetched::{PlainBatch, end_of, marker_commits};
+use ottla_wire::fetched_batches::{FetchedBatch, mark_aborted};
 
 use crate::error::{LinkError, LinkResult};
 use crate::limits::{VERIFY_BYTES, VERIFY_PLAIN_BYTES};
@@ -34,12 +35,10 @@ impl ComparedRecords {
     /// Decodes the first batches, at least one. `aborted` has the aborted transactions of their response.
     pub fn of(batches: &Bytes, aborted: Vec<(i64, i64)>) -> Result<Self, String> {
         let mut decoded = Self::default();
-        let mut aborted = AbortedProducers::new(aborted);
         let mut scratch = Scratch::default();
         let mut plain_bytes = 0;
-        for batch in whole_batches(batches) {
-            let (header, bytes) = batch?;
-            let is_aborted = aborted.is_aborted(&header);
+        for batch in mark_aborted(whole_batches(batches), aborted) {
+            let FetchedBatch { header, bytes, is_aborted } = batch?;
             if let Some(commits) = marker_commits(&header, &bytes[BATCH_HEADER_BYTES..]) {
                 decoded
                     .by_offset
@@ -78,8 +77,8 @@ impl ComparedRecords {
     ) -> LinkResult<Result<Self, String>> {
         let own =
             mirrors.read(id, from, VERIFY_BYTES, IsolationLevel::ReadCommitted).await?.records;
-        let aborted = own.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect();
-        let decode = move || Self::of(&Bytes::from(own.pieces.concat()), aborted);
+        let decode =
+            move || Self::of(&Bytes::from(own.pieces.concat()), own.aborted_transactions());
         spawn_blocking(decode).await.map_err(LinkError::invalid)
     }
 

@@ -15,7 +15,7 @@ use ottla_schemas::{Cell, Column, ColumnType, RowReader, Schema, SchemaKey};
 use ottla_storage::read::FetchedRecords;
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
+use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
 
 use crate::limits::{
     HEADERS_MAX, PLAIN_BATCH_BYTES_MAX, SCHEMAS_BYTES_MAX, SCHEMAS_MAX, TIMESTAMP_MS_MAX,
@@ -97,16 +97,13 @@ pub struct PendingRecords {
 impl PendingRecords {
     /// Takes a read of committed records from an offset on, without the markers and the aborted batches.
     pub fn new(partition: i32, next: Offset, records: FetchedRecords) -> Result<Self, String> {
-        let listed = records.aborted.iter().map(|(producer, first)| (producer.0, first.0));
-        let mut aborted = AbortedProducers::new(listed.collect());
-        let mut rest = Bytes::from(records.pieces.concat());
+        let fetched = records.joined();
         let end = records.next_offset.unwrap_or(next).max(next);
         let mut batches = VecDeque::new();
-        while !rest.is_empty() {
-            let header = batch::parse(&rest).map_err(|error| error.to_string())?;
-            let bytes = rest.split_to(header.length as usize);
-            if !aborted.is_aborted(&header) && !header.is_control() && end_of(&header) > next.0 {
-                batches.push_back(bytes);
+        for batch in fetched.iter() {
+            let batch = batch.map_err(|error| error.to_string())?;
+            if batch.is_visible_from(next.0) {
+                batches.push_back(fetched.bytes.slice_ref(batch.bytes));
             }
         }
         Ok(Self { partition, next, end, batches, plain: None })

@@ -10,7 +10,6 @@ use std::time::Duration;
 use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_groups::GroupError;
 use ottla_model::{Offset, PartitionId};
-use ottla_wire::fetched::AbortedProducers;
 use tokio::time::Instant;
 
 use super::ConsumedRecord;
@@ -19,9 +18,9 @@ use super::record::{DECODED_BYTES, DecodedRecords, POLL_BYTES, PartitionBatches}
 use super::retry::{RETRY_PAUSE, is_transient, repeated};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::service::{
-    Caller, ClientChannel, CommitAuthor, CommitTransaction, FetchOptions, FetchOutcome,
-    FetchedRecords, GroupOffsetsRequest, IsolationLevel, OffsetTarget, PartitionsOf, ResponseSizes,
-    Service, ServiceError, ServiceErrorKind as Kind, TopicKey, WantedPartition,
+    BatchRead, Caller, ClientChannel, CommitAuthor, CommitTransaction, GroupOffsetsRequest,
+    IsolationLevel, OffsetTarget, PartitionsOf, ResponseSizes, Service, ServiceError,
+    ServiceErrorKind as Kind, TopicKey, WantedPartition,
 };
 
 /// The position in a partition without a committed offset, or with one that the partition no longer has.
@@ -291,10 +290,7 @@ impl GroupConsumer {
         Ok(())
     }
 
-    async fn fetch(
-        &mut self,
-        max_wait: Duration,
-    ) -> Result<Vec<(PartitionBatches, FetchedRecords)>, ServiceError> {
+    async fn fetch(&mut self, max_wait: Duration) -> Result<Vec<PartitionBatches>, ServiceError> {
         let mut order: Vec<(PartitionId, Offset)> = self.own_positions().collect();
         self.fetches = (self.fetches + 1) % order.len();
         order.rotate_left(self.fetches);
@@ -303,32 +299,29 @@ impl GroupConsumer {
             let wanted = WantedPartition { index: partition.index.0, offset: offset.0, max_bytes };
             (TopicKey::Id(partition.topic), wanted)
         });
-        let options = FetchOptions {
+        let read = BatchRead {
+            partitions: wanted.collect(),
             max_wait,
-            min_bytes: 1,
             max_bytes: POLL_BYTES,
             isolation: self.options.isolation,
-            ignores_refusals: true,
-            ..FetchOptions::default()
         };
-        let fetch =
-            self.member.service.fetch(&self.member.caller, &mut self.channel, wanted, &options);
-        // It cannot move to another broker, so a stop does not wait for that.
-        self.channel.producer.remaining = None;
-        let result = fetch.records(|_, outcome| outcome).await.map_err(|_| Kind::TimedOut)?;
-        let outcomes = result.topics.into_iter().flat_map(|topic| topic.partitions);
+        let result = self.member.service.read_batches(&self.member.caller, &mut self.channel, read);
+        let result = result.await.map_err(|_| Kind::TimedOut)?;
         let mut fetched = Vec::new();
         let mut pause = result.pause.min(max_wait);
-        for ((partition, _), outcome) in order.into_iter().zip(outcomes) {
-            match outcome {
-                FetchOutcome::Read { mut records, .. } if records.length > 0 => {
+        for ((partition, _), read) in order.into_iter().zip(result.partitions) {
+            match read {
+                Ok(read) if read.records.length > 0 => {
                     let topic = self.member.assigned[&partition].clone();
-                    let bytes = std::mem::take(&mut records.pieces).concat();
-                    fetched.push((PartitionBatches { topic, partition, bytes }, records));
+                    fetched.push(PartitionBatches {
+                        topic,
+                        partition,
+                        batches: read.records.joined(),
+                    });
                 }
-                FetchOutcome::Read { .. } => {}
-                FetchOutcome::Failed(Kind::OffsetOutOfRange) => self.reset(partition).await?,
-                FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind)
+                Ok(_) => {}
+                Err(Kind::OffsetOutOfRange) => self.reset(partition).await?,
+                Err(kind)
                     if !is_transient(kind)
                         && !matches!(kind, Kind::UnknownTopic | Kind::UnknownTopicId) =>
                 {
@@ -346,23 +339,21 @@ impl GroupConsumer {
 
 /// The records from the positions on, and the positions behind them.
 fn decode(
-    fetched: Vec<(PartitionBatches, FetchedRecords)>,
+    fetched: Vec<PartitionBatches>,
     mut positions: BTreeMap<PartitionId, Offset>,
 ) -> Result<(Vec<ConsumedRecord>, BTreeMap<PartitionId, Offset>), ServiceError> {
     let mut decoded = DecodedRecords::default();
-    for (source, records) in fetched {
-        let aborted = records.aborted.iter().map(|(producer, first)| (producer.0, first.0));
-        let mut aborted = AbortedProducers::new(aborted.collect());
+    for source in fetched {
         let position = positions.get_mut(&source.partition).expect("it was fetched from there");
         for batch in source.walk() {
             if decoded.bytes >= DECODED_BYTES {
                 break;
             }
-            let (header, bytes, end) = batch?;
-            if !aborted.is_aborted(&header) {
-                decoded.add(&source, bytes, |offset| offset >= *position)?;
+            let batch = batch?;
+            if batch.is_visible() {
+                decoded.add(&source, batch.bytes, |offset| offset >= *position)?;
             }
-            *position = end.max(*position);
+            *position = Offset(batch.end()).max(*position);
         }
     }
     Ok((decoded.records, positions))

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use ottla_model::{ClientName, Offset, PartitionId, TimestampMs};
-use ottla_wire::batch::{self, BatchHeader};
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
+use ottla_wire::fetched::{FetchedRecord, PlainBatch};
+use ottla_wire::fetched_batches::{FetchedBatch, FetchedBatches};
 
 use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
@@ -74,7 +74,7 @@ impl NewRecord {
 pub(super) struct PartitionBatches {
     pub topic: ClientName,
     pub partition: PartitionId,
-    pub bytes: Vec<u8>,
+    pub batches: FetchedBatches,
 }
 
 /// The records of one poll, while they are decoded.
@@ -87,12 +87,8 @@ pub(super) struct DecodedRecords {
 }
 
 impl PartitionBatches {
-    /// Its batches with the offset behind each.
-    pub fn walk(&self) -> impl Iterator<Item = Result<(BatchHeader, &[u8], Offset), ServiceError>> {
-        batch::walk(&self.bytes).map(|batch| {
-            let (header, bytes) = batch.map_err(|error| self.damage(&error))?;
-            Ok((header, bytes, Offset(end_of(&header))))
-        })
+    pub fn walk(&self) -> impl Iterator<Item = Result<FetchedBatch<&[u8]>, ServiceError>> {
+        self.batches.iter().map(|batch| batch.map_err(|error| self.damage(&error)))
     }
 
     fn damage(&self, reason: &dyn std::fmt::Display) -> ServiceError {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_format::command::{AcknowledgeType, Acknowledgement, AcquiredRange, GroupKind};
 use ottla_model::{Offset, PartitionId};
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 
 use super::ConsumedRecord;
@@ -189,7 +190,9 @@ impl ShareConsumer {
             if let Some(topic) = self.member.assigned.get(&partition).cloned()
                 && !result.acquired.is_empty()
             {
-                let source = PartitionBatches { topic, partition, bytes: result.records.concat() };
+                let batches =
+                    FetchedBatches { bytes: result.records.concat().into(), aborted: Vec::new() };
+                let source = PartitionBatches { topic, partition, batches };
                 self.undecoded.push_back(AcquiredBatches { source, ranges: result.acquired });
             }
         }
@@ -242,11 +245,11 @@ fn decode(acquired: VecDeque<AcquiredBatches>) -> Result<DecodedPart, ServiceErr
         let mut read_bytes = 0;
         let mut read_until = Offset(i64::MAX);
         for batch in source.walk() {
-            let (_, bytes, end) = batch?;
-            decoded.add(&source, bytes, is_acquired)?;
-            read_bytes += bytes.len();
+            let batch = batch?;
+            decoded.add(&source, batch.bytes, is_acquired)?;
+            read_bytes += batch.bytes.len();
             if decoded.bytes >= DECODED_BYTES {
-                read_until = end;
+                read_until = Offset(batch.end());
                 break;
             }
         }
@@ -267,7 +270,7 @@ fn decode(acquired: VecDeque<AcquiredBatches>) -> Result<DecodedPart, ServiceErr
             part.gaps.extend(gaps.map(|gap| (source.partition, (gap, AcknowledgeType::Accept))));
         }
         if !later.is_empty() {
-            source.bytes.drain(..read_bytes);
+            source.batches.bytes = source.batches.bytes.slice(read_bytes..);
             part.rest.push_front(AcquiredBatches { source, ranges: later });
         }
     }

@@ -9,8 +9,8 @@ use tokio::time::{Instant, timeout};
 
 use super::{Access, AclOperation};
 use super::{
-    Caller, FetchOptions, FetchOutcome, NewTopic, Service, ServiceError, ServiceErrorKind as Kind,
-    TopicChangeOptions, TopicKey, WantedPartition,
+    AddressedBatch, BatchRead, Caller, IsolationLevel, NewTopic, Service, ServiceError,
+    ServiceErrorKind as Kind, TopicChangeOptions, TopicKey, WantedPartition,
 };
 
 const TOPIC: &str = "__ottla_canary";
@@ -57,31 +57,20 @@ impl Service {
         let context = &self.context;
         let value = format!("broker {} {:016x}", context.options.node_id, context.random.u64());
         let batch = batch_of_value(value.into(), context.clock.now().0);
-        let addressed = super::AddressedBatch {
-            topic: TopicKey::Name(TOPIC),
-            partition: 0,
-            bytes: batch.clone(),
-        };
+        let addressed =
+            AddressedBatch { topic: TopicKey::Name(TOPIC), partition: 0, bytes: batch.clone() };
         let offset = self.produce_own(&caller, addressed).await?;
-        let wanted =
-            [(TopicKey::Name(TOPIC), WantedPartition { index: 0, offset: offset.0, max_bytes: 1 })];
-        let options = FetchOptions {
+        let wanted = WantedPartition { index: 0, offset: offset.0, max_bytes: 1 };
+        let read = BatchRead {
+            partitions: vec![(TopicKey::Name(TOPIC), wanted)],
             max_wait: ROUND_TRIP_MAX,
-            min_bytes: 1,
             max_bytes: 1,
-            ignores_refusals: true,
-            ..FetchOptions::default()
+            isolation: IsolationLevel::default(),
         };
         let mut channel = self.open_channel(&caller);
-        let fetch = self.fetch(&caller, &mut channel, wanted.into_iter(), &options);
-        let fetched = fetch.records(|_, outcome| outcome).await.map_err(|_| Kind::TimedOut)?;
-        let read = match fetched.topics.into_iter().flat_map(|topic| topic.partitions).next() {
-            Some(FetchOutcome::Read { records, .. }) => records.pieces.concat(),
-            Some(FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind)) => {
-                return Err(kind.into());
-            }
-            _ => return Err(Kind::WrongBroker.into()),
-        };
+        let fetched = self.read_batches(&caller, &mut channel, read).await;
+        let read =
+            fetched.map_err(|_| Kind::TimedOut)?.partitions.remove(0)?.records.joined().bytes;
         match read.get(BATCH_HEADER_BYTES..batch.len()) == batch.get(BATCH_HEADER_BYTES..) {
             true => Ok(()),
             false => Err(ServiceError::fixed(Kind::Corrupt, "the fetch did not return the record")),

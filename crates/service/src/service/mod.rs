@@ -123,7 +123,7 @@ pub use groups::{
     CommitAuthor, CommitTransaction, ConsumerGroupSummary, GroupOffsetsFailure,
     GroupOffsetsRequest, GroupOffsetsResult, GroupService, TopicOffsets,
 };
-pub use local_batches::{AddressedBatch, BatchWrite};
+pub use local_batches::{AddressedBatch, BatchRead, BatchReadResult, BatchWrite, PartitionRead};
 pub use metering::QuotaUse;
 pub use mirrors::MirrorService;
 pub use namespace_documents::{NamespaceDocuments, RegistryScope};

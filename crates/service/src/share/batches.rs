@@ -14,8 +14,8 @@ use ottla_format::command::{AcquiredRange, RecordOffer};
 use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId};
 use ottla_storage::budget::Reservation;
 use ottla_storage::read::{FetchParams, FetchPartition, FetchedRecords, IsolationLevel, ReadError};
-use ottla_wire::batch::parse_head;
-use ottla_wire::fetched::{AbortedProducers, end_of};
+use ottla_wire::batch::{BatchHeader, parse_head};
+use ottla_wire::fetched_batches::mark_aborted;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -230,28 +230,36 @@ pub(crate) async fn read_from(
 
 /// Divides the pieces of a read by batch, and omits markers, aborted batches and empty ones.
 fn deliverable(records: FetchedRecords) -> Result<Vec<DeliverableBatch>, ReadError> {
-    let mut aborted = AbortedProducers::new(
-        records.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect(),
-    );
+    let aborted = records.aborted_transactions();
     let mut rest: VecDeque<Bytes> =
         records.pieces.into_iter().filter(|piece| !piece.is_empty()).collect();
     let mut batches = Vec::new();
-    // The read path copies each header into one piece.
-    while let Some(head) = rest.front() {
-        let header = parse_head(head).map_err(|error| ReadError::Corrupt(error.to_string()))?;
-        let (mut left, mut pieces) = (header.length as usize, Vec::with_capacity(2));
-        while let Some(piece) = rest.front_mut().filter(|_| left > 0) {
-            let part = piece.split_to(left.min(piece.len()));
-            left -= part.len();
-            pieces.push(part);
-            if piece.is_empty() {
-                rest.pop_front();
-            }
-        }
-        if !aborted.is_aborted(&header) && !header.is_control() && header.record_count > 0 {
-            let offsets = Offset(header.base_offset)..Offset(end_of(&header));
-            batches.push(DeliverableBatch { offsets, bytes: header.length as usize, pieces });
+    for batch in mark_aborted(std::iter::from_fn(|| take_batch(&mut rest).transpose()), aborted) {
+        let batch = batch?;
+        if batch.is_visible() && batch.header.record_count > 0 {
+            batches.push(DeliverableBatch {
+                offsets: Offset(batch.header.base_offset)..Offset(batch.end()),
+                bytes: batch.header.length as usize,
+                pieces: batch.bytes,
+            });
         }
     }
     Ok(batches)
+}
+
+/// Removes the pieces of the first batch, without a copy. The read path puts each header into one piece.
+fn take_batch(rest: &mut VecDeque<Bytes>) -> Result<Option<(BatchHeader, Vec<Bytes>)>, ReadError> {
+    let Some(head) = rest.front() else { return Ok(None) };
+    let header = parse_head(head).map_err(|error| ReadError::Corrupt(error.to_string()))?;
+    let mut left = header.length as usize;
+    let mut pieces = Vec::with_capacity(2);
+    while let Some(piece) = rest.front_mut().filter(|_| left > 0) {
+        let part = piece.split_to(left.min(piece.len()));
+        left -= part.len();
+        pieces.push(part);
+        if piece.is_empty() {
+            rest.pop_front();
+        }
+    }
+    Ok(Some((header, pieces)))
 }

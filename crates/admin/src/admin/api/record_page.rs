@@ -7,9 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use memchr::memmem::Finder;
 use ottla_schemas::framing::RecordPart;
 use ottla_service::FetchedRecords;
-use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
+use ottla_wire::fetched::{FetchedRecord, PlainBatch};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -127,15 +126,14 @@ impl ScannedPartition {
         let mut decoded_bytes = 0;
         let mut scratch = Scratch::default();
         for partition in partitions {
-            let mut aborted = partition.aborted();
-            let batches = partition.records.pieces.concat();
-            for (header, bytes) in batch::walk(&batches).map_while(Result::ok) {
+            let batches = partition.records.joined();
+            for batch in batches.iter().map_while(Result::ok) {
                 let unread = partition.range.next..partition.end();
                 if unread.is_empty() || decoded_bytes >= DECODED_BYTES_MAX {
                     break;
                 }
-                if !aborted.is_aborted(&header) && end_of(&header) > unread.start {
-                    let plain = PlainBatch::within(bytes, DECODED_BYTES_MAX, &mut scratch);
+                if batch.is_visible_from(unread.start) {
+                    let plain = PlainBatch::within(batch.bytes, DECODED_BYTES_MAX, &mut scratch);
                     decoded_bytes +=
                         plain.as_ref().map_or(DECODED_BYTES_MAX, PlainBatch::plain_bytes);
                     let index = partition.range.index;
@@ -148,20 +146,14 @@ impl ScannedPartition {
                         }
                         // The page that reaches this batch reports it.
                         Err(_) => {
-                            let last = end_of(&header).min(unread.end) - 1;
-                            ranking.add(index, last, header.max_timestamp);
+                            let last = batch.end().min(unread.end) - 1;
+                            ranking.add(index, last, batch.header.max_timestamp);
                         }
                     }
                 }
-                partition.advance(end_of(&header));
+                partition.advance(batch.end());
             }
         }
-    }
-
-    fn aborted(&self) -> AbortedProducers {
-        AbortedProducers::new(
-            self.records.aborted.iter().map(|(id, first)| (id.0, first.0)).collect(),
-        )
     }
 
     fn end(&self) -> i64 {
@@ -229,15 +221,14 @@ impl RecordScan {
 
     /// Adds the next records of a partition, up to its share.
     pub fn add(&mut self, partition: &mut ScannedPartition) {
-        let mut aborted = partition.aborted();
-        let batches = partition.records.pieces.concat();
+        let batches = partition.records.joined();
         let mut scratch = Scratch::default();
-        for (header, bytes) in batch::walk(&batches).map_while(Result::ok) {
+        for batch in batches.iter().map_while(Result::ok) {
             if partition.share == 0 || self.room() == 0 || partition.range.next >= partition.end() {
                 break;
             }
-            if !aborted.is_aborted(&header) && end_of(&header) > partition.range.next {
-                let plain = PlainBatch::within(bytes, DECODED_BYTES_MAX, &mut scratch);
+            if batch.is_visible_from(partition.range.next) {
+                let plain = PlainBatch::within(batch.bytes, DECODED_BYTES_MAX, &mut scratch);
                 let added = plain
                     .as_ref()
                     .map_err(ToString::to_string)
@@ -255,11 +246,11 @@ impl RecordScan {
                     Ok(None) => {}
                     Err(reason) => self.page.skipped.push(format!(
                         "partition {}, batch at offset {}: {reason}; try `ottla topic consume`",
-                        partition.range.index, header.base_offset
+                        partition.range.index, batch.header.base_offset
                     )),
                 }
             }
-            partition.advance(end_of(&header));
+            partition.advance(batch.end());
         }
     }
 

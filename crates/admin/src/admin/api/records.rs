@@ -11,8 +11,8 @@ use ottla_control_api::PartitionBounds;
 use ottla_model::position::Position;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::{
-    Caller, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel, Service,
-    ServiceErrorKind as Kind, TopicKey, WantedPartition, is_internal,
+    BatchRead, Caller, FetchedRecords, IsolationLevel, Service, ServiceErrorKind as Kind, TopicKey,
+    WantedPartition, is_internal,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -313,22 +313,17 @@ impl TopicRead<'_> {
         let wanted = ranges.iter().map(|&UnreadRange { index, next, .. }| {
             (TopicKey::Name(&query.topic), WantedPartition { index, offset: next, max_bytes })
         });
-        let options = FetchOptions {
+        let read = BatchRead {
+            partitions: wanted.collect(),
+            max_wait: Duration::ZERO,
             max_bytes: FETCH_BYTES_MAX,
             isolation: IsolationLevel::ReadCommitted,
-            ignores_refusals: true,
-            ..FetchOptions::default()
         };
         let mut channel = service.open_channel(caller);
-        let pending = service.fetch(caller, &mut channel, wanted, &options);
-        let fetched = pending.records(|_, outcome| match outcome {
-            FetchOutcome::Read { records, .. } => Ok(records),
-            FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => Err(ApiError::from(kind)),
-            FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => Err(Kind::WrongBroker.into()),
-        });
-        let fetched = fetched.await.map_err(|_| Kind::TimedOut)?;
-        let records: ApiResult<Vec<_>> =
-            fetched.topics.into_iter().flat_map(|topic| topic.partitions).collect();
+        let fetched =
+            service.read_batches(caller, &mut channel, read).await.map_err(|_| Kind::TimedOut)?;
+        let records: Result<Vec<_>, Kind> =
+            fetched.partitions.into_iter().map(|read| Ok(read?.records)).collect();
         Ok(fetched.pause.is_zero().then_some(records?))
     }
 }

@@ -7,12 +7,12 @@ use ottla_env::delay;
 use ottla_model::TopicId;
 use ottla_service::records::{Compression, RecordHeader, is_transient};
 use ottla_service::{
-    ClientChannel, ClientTopic, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel,
-    ServiceErrorKind, TopicKey, WantedPartition,
+    BatchRead, ClientChannel, ClientTopic, IsolationLevel, ServiceErrorKind, TopicKey,
+    WantedPartition,
 };
-use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, PlainBatch, end_of};
+use ottla_wire::fetched::PlainBatch;
+use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 
 use super::PipelineAccess;
@@ -56,8 +56,7 @@ pub(crate) enum LogFetchError {
 struct EncodedFetch {
     offset: i64,
     bounds: PartitionBounds,
-    records: FetchedRecords,
-    bytes: Vec<u8>,
+    batches: FetchedBatches,
 }
 
 /// One sequence of fetches.
@@ -78,19 +77,13 @@ impl<'a> LogReader<'a> {
         max_wait: Duration,
     ) -> Vec<Result<LogFetch, LogFetchError>> {
         let PipelineAccess { service, caller, .. } = self.access;
-        let wanted: Vec<_> = positions.iter().map(wanted_partition).collect();
-        let options = FetchOptions {
+        let read = BatchRead {
+            partitions: positions.iter().map(wanted_partition).collect(),
             max_wait,
-            min_bytes: 1,
             max_bytes: FETCH_BYTES,
             isolation: IsolationLevel::ReadCommitted,
-            ignores_refusals: true,
-            ..FetchOptions::default()
         };
-        let fetch = service.fetch(caller, &mut self.channel, wanted.into_iter(), &options);
-        // It cannot move to another broker, so a stop does not wait for that.
-        self.channel.producer.remaining = None;
-        let Ok(result) = Box::pin(fetch.records(|_, outcome| outcome)).await else {
+        let Ok(result) = service.read_batches(caller, &mut self.channel, read).await else {
             return positions
                 .iter()
                 .map(|_| Err(LogFetchError::Refused(ServiceErrorKind::TimedOut)))
@@ -99,13 +92,15 @@ impl<'a> LogReader<'a> {
         if !result.pause.is_zero() {
             delay(result.pause.min(max_wait.max(READ_PAUSE))).await;
         }
-        let outcomes = result.topics.into_iter().flat_map(|topic| topic.partitions);
-        let fetched: Vec<_> = positions
-            .iter()
-            .zip(outcomes)
-            .map(|(position, outcome)| encoded(position, outcome))
-            .collect();
-        let bytes: usize = fetched.iter().flatten().map(|fetch| fetch.bytes.len()).sum();
+        let mut fetched = Vec::new();
+        for (position, read) in positions.iter().zip(result.partitions) {
+            fetched.push(read.map_err(LogFetchError::Refused).map(|read| EncodedFetch {
+                offset: position.offset,
+                bounds: read.bounds,
+                batches: read.records.joined(),
+            }));
+        }
+        let bytes: usize = fetched.iter().flatten().map(|fetch| fetch.batches.bytes.len()).sum();
         match bytes > DECODED_IN_PLACE_BYTES || fetched.iter().flatten().any(is_compressed) {
             true => service.work_for(caller, move || decode_all(fetched)).await,
             false => decode_all(fetched),
@@ -170,24 +165,9 @@ fn wanted_partition(position: &InputPosition) -> (TopicKey<'static>, WantedParti
     )
 }
 
-fn encoded(position: &InputPosition, outcome: FetchOutcome) -> Result<EncodedFetch, LogFetchError> {
-    match outcome {
-        FetchOutcome::Read { bounds, mut records } => {
-            let bytes = std::mem::take(&mut records.pieces).concat();
-            Ok(EncodedFetch { offset: position.offset, bounds, records, bytes })
-        }
-        FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => {
-            Err(LogFetchError::Refused(kind))
-        }
-        FetchOutcome::Redirected(_) | FetchOutcome::Moved(_) => {
-            Err(LogFetchError::Refused(ServiceErrorKind::WrongBroker))
-        }
-    }
-}
-
 fn is_compressed(fetch: &EncodedFetch) -> bool {
-    let mut batches = batch::walk(&fetch.bytes).map_while(Result::ok);
-    batches.any(|(header, _)| !matches!(header.compression(), Ok(Compression::None)))
+    let mut batches = fetch.batches.iter().map_while(Result::ok);
+    batches.any(|batch| !matches!(batch.header.compression(), Ok(Compression::None)))
 }
 
 fn decode_all(
@@ -206,19 +186,16 @@ struct BatchDecoding {
 
 impl BatchDecoding {
     fn decode(&mut self, fetch: &EncodedFetch) -> Result<LogFetch, LogFetchError> {
-        let aborted = fetch.records.aborted.iter().map(|(producer, first)| (producer.0, first.0));
-        let mut aborted = AbortedProducers::new(aborted.collect());
         let mut decoded =
             LogFetch { records: Vec::new(), next: fetch.offset, bounds: fetch.bounds };
-        for batch in batch::walk(&fetch.bytes) {
-            let (header, bytes) =
-                batch.map_err(|_| LogFetchError::Refused(ServiceErrorKind::Corrupt))?;
+        for batch in fetch.batches.iter() {
+            let batch = batch.map_err(|_| LogFetchError::Refused(ServiceErrorKind::Corrupt))?;
             if self.bytes >= DECODED_BYTES {
                 break;
             }
-            let end = end_of(&header);
-            if !aborted.is_aborted(&header) && !header.is_control() {
-                match self.records(bytes, decoded.next) {
+            let end = batch.end();
+            if batch.is_visible() {
+                match self.records(batch.bytes, decoded.next) {
                     Ok(records) => decoded.records.extend(records),
                     // The next fetch begins with this batch.
                     Err(_) if decoded.next > fetch.offset => break,

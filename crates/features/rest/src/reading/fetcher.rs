@@ -1,6 +1,5 @@
 //! The records at some positions, as one page.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::PartitionBounds;
@@ -9,11 +8,9 @@ use ottla_model::{ClientName, Offset, PartitionId};
 use ottla_service::budgets::Reservation;
 use ottla_service::records::is_transient;
 use ottla_service::{
-    Caller, ClientChannel, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel,
+    BatchRead, Caller, ClientChannel, FetchedRecords, IsolationLevel, PartitionRead,
     ServiceErrorKind as Kind, TopicKey, WantedPartition,
 };
-use ottla_wire::batch;
-use ottla_wire::fetched::{AbortedProducers, end_of};
 use tokio::time::{Instant, timeout};
 
 use super::collector::{CollectedRecord, RecordCollector};
@@ -105,45 +102,36 @@ impl PageFetcher {
                 WantedPartition { index: partition.index.0, offset: offset.0, max_bytes },
             )
         });
-        let options = FetchOptions {
-            max_wait: terms.until.saturating_duration_since(Instant::now()),
-            min_bytes: 1,
+        let max_wait = terms.until.saturating_duration_since(Instant::now());
+        let read = BatchRead {
+            partitions: wanted.collect(),
+            max_wait,
             max_bytes: FETCH_BYTES.min(terms.data_bytes_max.max(1)),
             isolation: terms.isolation,
-            ignores_refusals: true,
-            ..FetchOptions::default()
         };
         // This broker serves all partitions, also right after a change of the brokers.
         let caller = Caller { connected: Instant::now(), ..caller.clone() };
-        let service = Arc::clone(&self.backend.service);
-        let fetch = service.fetch(&caller, &mut self.channel, wanted, &options);
-        // It cannot move to another broker, so a stop does not wait for that.
-        self.channel.producer.remaining = None;
-        let result =
-            Box::pin(fetch.records(|_, outcome| outcome)).await.map_err(|_| no_memory())?;
+        let result = self.backend.service.read_batches(&caller, &mut self.channel, read).await;
+        let result = result.map_err(|_| no_memory())?;
         let mut ends = vec![PartitionEnd::Postponed; positions.len()];
         let mut fetched = Vec::new();
-        let outcomes = result.topics.into_iter().flat_map(|topic| topic.partitions);
-        for (source, outcome) in order.zip(outcomes) {
+        for (source, outcome) in order.zip(result.partitions) {
             let position = &positions[source];
             ends[source] = match outcome {
                 // A fetch that has to pause has no offsets.
-                FetchOutcome::Read { .. } if !result.pause.is_zero() => PartitionEnd::Postponed,
-                FetchOutcome::Read { bounds, records } => {
+                Ok(_) if !result.pause.is_zero() => PartitionEnd::Postponed,
+                Ok(PartitionRead { bounds, records }) => {
                     if records.length > 0 {
                         fetched.push(SourceBatches { source, position: position.clone(), records });
                     }
                     PartitionEnd::Read { next: position.offset, bounds }
                 }
-                FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => {
-                    end_after(kind, position)?
-                }
-                FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => PartitionEnd::Postponed,
+                Err(kind) => end_after(kind, position)?,
             };
         }
         if fetched.is_empty() {
             if ends.iter().any(|end| matches!(end, PartitionEnd::Postponed)) {
-                ottla_env::delay(result.pause.min(options.max_wait).max(RETRY_PAUSE)).await;
+                ottla_env::delay(result.pause.min(max_wait).max(RETRY_PAUSE)).await;
             }
             let memory = self.backend.pages.charge(caller.key(), 0);
             return Ok(CollectedPage { records: Vec::new(), ends, memory });
@@ -231,15 +219,12 @@ fn collect_partition(
     if collector.is_full() {
         return Ok(());
     }
-    let aborted = batches.records.aborted.iter().map(|(producer, first)| (producer.0, first.0));
-    let mut aborted = AbortedProducers::new(aborted.collect());
-    let bytes = batches.records.pieces.concat();
-    for walked in batch::walk(&bytes) {
-        let (header, batch) = walked.map_err(|error| error.to_string())?;
-        if !aborted.is_aborted(&header) {
+    for batch in batches.records.joined().iter() {
+        let batch = batch.map_err(|error| error.to_string())?;
+        if batch.is_visible() {
             let from = *next;
             let count_before = collector.records.len();
-            match collector.add_batch(batches.source, batch, |offset| offset >= from) {
+            match collector.add_batch(batches.source, batch.bytes, |offset| offset >= from) {
                 Ok(None) => {}
                 Ok(Some(first_unfit)) => {
                     *next = first_unfit;
@@ -251,7 +236,7 @@ fn collect_partition(
                 }
             }
         }
-        *next = Offset(end_of(&header)).max(*next);
+        *next = Offset(batch.end()).max(*next);
     }
     Ok(())
 }

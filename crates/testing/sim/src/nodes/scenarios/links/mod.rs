@@ -21,7 +21,7 @@ use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
 use ottla_service::{Caller, IsolationLevel, Service, ServiceError};
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::{AbortedProducers, PlainBatch, end_of};
+use ottla_wire::fetched::PlainBatch;
 
 pub(super) use self::defects::{append_despite_fence, commit_with_copied_producers};
 use self::sites::{EAST, Sites, WEST};
@@ -276,18 +276,14 @@ async fn read(service: Service, topic: String) -> anyhow::Result<ReadLog> {
     while offset < bounds.last_stable {
         let fetched =
             mirrors.read(partition, offset, 1_000, IsolationLevel::ReadCommitted).await?.records;
-        let mut aborted = AbortedProducers::new(
-            fetched.aborted.iter().map(|(id, first)| (id.0, first.0)).collect(),
-        );
-        for batch in batch::walk(&fetched.pieces.concat()) {
-            let (header, bytes) = batch?;
-            log.producers.insert(ProducerId(header.producer_id));
-            let plain = PlainBatch::new(bytes, &mut Scratch::default())?;
-            let is_aborted = aborted.is_aborted(&header);
-            for record in plain.records().flatten().filter(|_| !is_aborted) {
+        for batch in fetched.joined().iter() {
+            let batch = batch?;
+            log.producers.insert(ProducerId(batch.header.producer_id));
+            let plain = PlainBatch::new(batch.bytes, &mut Scratch::default())?;
+            for record in plain.records().flatten().filter(|_| batch.is_visible()) {
                 log.values.insert(record.offset, plain.share(record.value.unwrap_or_default()));
             }
-            offset.0 = end_of(&header);
+            offset.0 = batch.end();
         }
         delay(Duration::from_millis(1)).await;
     }
