@@ -1,42 +1,15 @@
-//! The partitions and the batches of new records.
+//! The batches of new records.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use ottla_model::TimestampMs;
 use ottla_wire::batch::Compression;
 use ottla_wire::batch::packer::{PackedBatch, USUAL_COMPRESSION_LEVEL};
-use ottla_wire::key_hash::{java_hash, librdkafka_hash};
 
-use super::NewRecord;
+use super::{NewRecord, Partitioner};
 
 /// The bytes of a batch before its compression, unless one record has more, or the topic accepts less.
 pub(super) const BATCH_BYTES: usize = 512 << 10;
-
-/// The rule that gives a record with a key its partition. The records without a key of one send share a partition,
-/// and the next send takes the next one.
-#[derive(Clone, Copy, Debug, Default)]
-pub enum Partitioner {
-    /// As the Java client.
-    #[default]
-    Java,
-    /// As librdkafka's default, for which an empty key is none.
-    Librdkafka,
-    /// A hash of the key, modulo the number of partitions.
-    Hash(fn(&[u8]) -> u32),
-}
-
-impl Partitioner {
-    /// The partition of a record, among `partitions`. `turn` chooses that of a record without a key.
-    pub fn partition(self, key: Option<&[u8]>, partitions: i32, turn: u32) -> i32 {
-        let hash = match (self, key) {
-            (_, None) | (Self::Librdkafka, Some([])) => turn,
-            (Self::Java, Some(key)) => java_hash(key),
-            (Self::Librdkafka, Some(key)) => librdkafka_hash(key),
-            (Self::Hash(hash), Some(key)) => hash(key),
-        };
-        (hash % partitions.unsigned_abs().max(1)).cast_signed()
-    }
-}
 
 /// The terms of the batches of one send.
 #[derive(Clone, Copy)]
