@@ -67,6 +67,7 @@ pub(crate) mod offset_fetch;
 mod offset_for_leader_epoch;
 mod owned_documents;
 mod produce;
+mod producer_workarounds;
 mod push_telemetry;
 mod renew_delegation_token;
 pub(crate) mod rights;

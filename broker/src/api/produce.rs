@@ -7,7 +7,7 @@
 //! applied. The time-out counts with −1 only, as in Kafka, and a short one is extended
 //! ([`ottla_storage::write::AppendTicket`]). acks=0 has no response; an error closes the connection.
 //!
-//! A partition that has moved is refused only if the producer follows the refusal ([`ottla_service::routing::libraries`]).
+//! A partition that has moved is refused only if the producer follows the refusal ([`super::producer_workarounds`]).
 //!
 //! Differences from Kafka: the timestamp type LogAppendTime in a batch is refused on every topic; a
 //! partition named twice in one request is refused.
@@ -33,13 +33,9 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{BrokerId, ProduceRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::{TimestampMs, TopicId};
-use ottla_service::routing::client_zone::serving_zone;
-use ottla_service::routing::libraries::{is_plain_kafkajs_batch, may_be_kafkajs};
-use ottla_service::stop::StopPhase;
 use ottla_service::{
     BatchRejection, Caller, ClientChannel, FollowedRefusals, LeaderEndpoint, LeaderHint,
-    PartitionsOf, PendingProduce, ProduceOutcome, ProduceParams, ProducerHabits, Service,
-    ServiceError, TopicKey,
+    PartitionsOf, PendingProduce, ProduceOutcome, ProduceParams, Service, ServiceError, TopicKey,
 };
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKey;
@@ -47,6 +43,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
+use super::producer_workarounds::{ProducerWorkarounds, drops_late_request};
 use super::transaction_fields::abortable_as;
 use crate::errors::KafkaError as _;
 use crate::limits;
@@ -99,37 +96,27 @@ struct StartedProduce {
 /// decided.
 async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
-    let (version, arrival) = (request.version, request.arrival);
+    let version = request.version;
+    let arrival = request.arrival;
     let bytes = request.body.len();
     let body: ProduceRequest = request.decode()?;
     let encoder = request.encoder(service);
     let has_response = body.acks != 0;
     channel.note_produce();
-    if channel.producer.is_parting && is_repeated(service, caller, &channel.producer, &body) {
+    if drops_late_request(service, caller, &channel.producer, &body) {
         return Ok(PendingResponse::Silent(Box::pin(std::future::ready(Ok(())))));
     }
-    let follows = match FollowedRefusals::of(&caller.software, version, body.acks) {
-        FollowedRefusals::WholeRequests if channel.producer.has_returned() => {
-            FollowedRefusals::Never
-        }
-        follows => follows,
+    let workarounds = ProducerWorkarounds::of(caller, &channel.producer, version, body.acks);
+    let frame = ProduceFrame {
+        version,
+        follows: workarounds.follows,
+        arrival,
+        bytes,
+        memory: memory.frame,
     };
-    let frame = ProduceFrame { version, follows, arrival, bytes, memory: memory.frame };
-    let is_held = may_be_kafkajs(&caller.software, version, body.acks);
     let StartedProduce { names, names_memory, pending } =
         append(service, caller, channel, body, frame).await;
-    let remains = follows != FollowedRefusals::Partitions && pending.leaders().is_empty();
-    let habits = &mut channel.producer;
-    if !pending.leaders().is_empty() {
-        habits.note_refusal();
-    }
-    let counted = || service.stop().count_producer();
-    // A parting one is counted until its last request is read.
-    if !habits.is_parting {
-        habits.remaining = remains.then(|| habits.remaining.take().unwrap_or_else(counted));
-        habits.may_be_kafkajs = is_held;
-        habits.waits_for_others = service.stop().has_reached(StopPhase::Holding);
-    }
+    workarounds.note_append(service, &mut channel.producer, &pending);
     for rejection in pending.rejections() {
         let reason = format!("{:?}", rejection.error.kind.kafka());
         service.metrics().produce.rejected.with([&reason]).inc();
@@ -137,7 +124,7 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
     // Until the response is encoded: it repeats the names of the request.
     let held = (memory.decoded, names_memory);
     if has_response {
-        let farewell = is_held.then(|| service.clone());
+        let before_response = workarounds.before_response(service);
         let responses = responses.clone();
         Ok(PendingResponse::Response(Box::pin(async move {
             let _held = held;
@@ -146,9 +133,7 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
             if version >= HINTS_FROM {
                 response.node_endpoints = leaders;
             }
-            if farewell.is_some_and(|service| service.may_another_say_farewell()) {
-                ottla_env::delay(limits::FAREWELL_HOLD).await;
-            }
+            before_response.await;
             encoder.encode(&responses, response).await
         })))
     } else {
@@ -162,39 +147,6 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
             Err(FAILED_WITHOUT_ACKS)
         })))
     }
-}
-
-/// Whether the client will send a request's records again when it gets no response. KafkaJS does not if other brokers
-/// have answered their parts of its `send`. With idempotence it reuses their sequences, so they cannot be stored.
-fn is_repeated(
-    service: &Service,
-    caller: &Caller,
-    habits: &ProducerHabits,
-    request: &ProduceRequest,
-) -> bool {
-    let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    let is_kafkajs = habits.may_be_kafkajs
-        && batches.all(|one| one.records.as_deref().is_some_and(is_plain_kafkajs_batch));
-    request.acks != 0 && !(is_kafkajs && has_other_parts(service, caller, habits, request))
-}
-
-/// Whether a request of KafkaJS is probably a part of a `send` to several brokers.
-fn has_other_parts(
-    service: &Service,
-    caller: &Caller,
-    habits: &ProducerHabits,
-    request: &ProduceRequest,
-) -> bool {
-    let placement = service.placement(&caller.listener);
-    let zone = serving_zone(service.options(), caller, &placement);
-    let is_last_of_zone =
-        !zone.is_empty() && zone == service.options().az.0 && !placement.serves(zone);
-    // A client that awaits each `send` has paused by then, if other brokers had a part.
-    let never_paused = service.stop().has_reached(StopPhase::Parting) && !habits.overlaps_requests;
-    let partitions: usize = request.topic_data.iter().map(|one| one.partition_data.len()).sum();
-    let is_whole_topic = matches!(&request.topic_data[..],
-        [only] if service.partition_count(caller, &only.name) == Some(partitions));
-    partitions > 1 && !(is_last_of_zone || never_paused || is_whole_topic)
 }
 
 async fn append(

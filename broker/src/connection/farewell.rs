@@ -18,7 +18,7 @@
 //!
 //! The broker closes its sending side first, behind the last response, and reads on. A socket that closed with unread
 //! bytes would be reset, and the client could lose responses. Of the requests that arrive meanwhile, the broker stores
-//! those that the client will not repeat (`api::produce`), and drops the rest.
+//! those that the client will not repeat (`api::producer_workarounds`), and drops the rest.
 
 use std::future::pending;
 
