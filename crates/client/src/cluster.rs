@@ -12,7 +12,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::MetadataResponse;
 use kafka_protocol::protocol::{Request, StrBytes};
-use ottla_env::{compiled_once, delay};
+use ottla_env::{BackOff, compiled_once, delay};
 use ottla_model::{HostPort, NamespaceName, printable};
 use tokio::time::Instant;
 
@@ -186,14 +186,19 @@ pub fn outcome_unknown(inspection: &str) -> String {
 pub struct RetryTimer {
     begin: Instant,
     time_max: Duration,
-    pause: Duration,
+    pauses: BackOff,
     /// Takes the first reason after a long silence.
     note: Option<fn(&str)>,
 }
 
 impl RetryTimer {
     pub(crate) fn lasting(time_max: Duration, note: fn(&str)) -> Self {
-        Self { begin: Instant::now(), time_max, pause: RETRY_PAUSE_MIN, note: Some(note) }
+        Self {
+            begin: Instant::now(),
+            time_max,
+            pauses: BackOff::between(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX),
+            note: Some(note),
+        }
     }
 
     /// Pauses before the next attempt.
@@ -202,14 +207,14 @@ impl RetryTimer {
     /// The reason of the last attempt, when the time is over or that was a denial.
     pub async fn pause(&mut self, reason: Failure) -> Result<(), Failure> {
         let elapsed = self.begin.elapsed();
-        if reason.is_denied() || elapsed + self.pause >= self.time_max {
+        let pause = self.pauses.next_pause();
+        if reason.is_denied() || elapsed + pause >= self.time_max {
             return Err(reason);
         }
         if let Some(note) = self.note.take_if(|_| elapsed >= RETRY_SILENCE_MAX) {
             note(&format!("note: retrying: {reason}"));
         }
-        delay(self.pause).await;
-        self.pause = RETRY_PAUSE_MAX.min(self.pause * 2);
+        delay(pause).await;
         Ok(())
     }
 }

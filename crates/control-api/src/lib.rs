@@ -23,7 +23,7 @@
 //! call can end with [`CallError::OutcomeUnknown`] although it took effect, and a repeated call can
 //! take effect before or after its first try. So every command is idempotent by an identity of its
 //! own: broker epoch and sequence for objects, the topic id for topics, the process nonce for
-//! registrations, the full new value for groups and offsets. [`retry`] repeats them.
+//! registrations, the full new value for groups and offsets. [`retry()`] repeats them.
 //!
 //! A [`watch`] feeds a [`view`] that is a moment behind. Queries are current: the leader answers them after
 //! it made sure that it still leads.
@@ -59,7 +59,7 @@ mod producer_ids;
 mod query;
 pub mod quorum;
 pub mod remote;
-mod retry;
+mod retriable;
 pub mod security;
 mod session_status;
 mod sessions;
@@ -106,11 +106,11 @@ pub use offsets_topic::{
     OffsetRecord, OffsetRecordContent, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead,
     first_offset_at, initial_offsets_topic, offsets_partition, time_of_offset,
 };
+pub use ottla_env::{BackOff, Retriable, retry};
 pub use ottla_format::command::typed as commands;
 pub use plane::{AppliedCommand, CallFuture, ControlPlane, TypedCalls, command_window};
 pub use producer_ids::ProducerIdAllocation;
 pub use query::{Query, QueryResult, queries};
-pub use retry::{BackOff, Retriable, retry};
 pub use session_status::{SESSION_GRACE, SESSION_OVERDUE_MIN, SessionStatus};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use share::{

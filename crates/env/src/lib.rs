@@ -8,6 +8,7 @@
 //! and randomness are values that are handed in, so that a test can hold them still. Sockets and
 //! blocking work belong to the machine that the thread plays: see [`simulation`].
 
+mod back_off;
 mod background;
 mod blocking;
 mod clock;
@@ -21,6 +22,7 @@ pub mod simulation;
 mod stoppable_task;
 mod vital;
 
+pub use back_off::{BackOff, Retriable, retry};
 pub use background::{allow_background_threads, background_runtime, is_background_thread};
 pub use blocking::{BlockingWork, block_thread, spawn_blocking};
 pub use clock::Clock;

@@ -144,24 +144,8 @@ impl From<ServiceError> for HttpError {
     }
 }
 
-/// Whether the same request can succeed later.
+/// Whether the same request can succeed later. An HTTP client can also try another broker, and waits out a rebalance.
 fn is_transient(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Kind::TimedOut
-            | Kind::ShuttingDown
-            | Kind::WrongBroker
-            | Kind::TransactionUnavailable
-            | Kind::UnstableOffset
-            | Kind::NotStored
-            | Kind::NoProducerId
-            | Kind::Storage
-            | Kind::ShareSessionLimit
-            | Kind::Group(
-                GroupError::NotCoordinator
-                    | GroupError::NotAvailable
-                    | GroupError::Loading
-                    | GroupError::RebalanceInProgress
-            )
-    )
+    ottla_service::records::is_transient(kind)
+        || matches!(kind, Kind::ShuttingDown | Kind::Group(GroupError::RebalanceInProgress))
 }

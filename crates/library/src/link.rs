@@ -11,7 +11,7 @@ use kafka_protocol::protocol::Request;
 use ottla_client::cluster::broker_addresses;
 use ottla_client::kafka::{KafkaClient, host_port, text, topic_name};
 use ottla_client::topics::METADATA_VERSION;
-use ottla_env::{Random, delay};
+use ottla_env::{BackOff, Random, delay};
 use ottla_model::HostPort;
 use tokio::time::{Instant, timeout_at};
 
@@ -154,14 +154,18 @@ pub(crate) fn metadata_request(topic: Option<&str>, may_create: bool) -> Metadat
 /// The bound of a loop that repeats a request.
 pub(crate) struct Retries {
     deadline: Instant,
-    pause: Duration,
+    pauses: BackOff,
     /// Whether an attempt has failed, and so may have taken effect.
     pub has_failed: bool,
 }
 
 impl Retries {
     pub fn new(timeout: Duration) -> Self {
-        Self { deadline: Instant::now() + timeout, pause: PAUSE_MIN, has_failed: false }
+        Self {
+            deadline: Instant::now() + timeout,
+            pauses: BackOff::between(PAUSE_MIN, PAUSE_MAX),
+            has_failed: false,
+        }
     }
 
     /// Ends an attempt shortly after the deadline, so that the error of a start with the same timeout comes first.
@@ -176,8 +180,7 @@ impl Retries {
             return Err(error);
         }
         self.has_failed = true;
-        delay(self.pause).await;
-        self.pause = PAUSE_MAX.min(self.pause * 2);
+        delay(self.pauses.next_pause()).await;
         Ok(())
     }
 }

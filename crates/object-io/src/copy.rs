@@ -12,10 +12,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_env::{Random, delay};
+use ottla_env::{BackOff, Random, delay};
 
 use crate::backend::ServerCopies;
-use crate::limits::{COPY_ATTEMPTS_MAX, COPY_READ_BYTES, FIRST_PROBE_WAIT_MAX, READ_PAUSE_FIRST};
+use crate::limits::{
+    COPY_ATTEMPTS_MAX, COPY_READ_BYTES, FIRST_PROBE_WAIT_MAX, READ_PAUSE_FIRST, READ_PAUSE_MAX,
+};
 use crate::{Payload, ReadCause, Store, StoreError, StoreErrorKind, StoreOptions, StoreUrl, keys};
 
 /// One of the two stores of a copy.
@@ -110,7 +112,8 @@ impl ObjectCopier {
         payload: &Payload,
         is_doubtful: &mut bool,
     ) -> Result<(), StoreError> {
-        let mut pause = READ_PAUSE_FIRST;
+        let mut pauses =
+            BackOff::between(READ_PAUSE_FIRST, READ_PAUSE_MAX).with_jitter(self.random.clone());
         for attempts in 1.. {
             let Err(error) = self.to.store.put(to, payload.clone()).await else { return Ok(()) };
             let may_have_effect =
@@ -120,8 +123,7 @@ impl ObjectCopier {
             if !may_pass || attempts == COPY_ATTEMPTS_MAX {
                 return Err(error);
             }
-            delay(self.random.jitter(pause)).await;
-            pause *= 2;
+            delay(pauses.next_pause()).await;
         }
         unreachable!("the loop ends by returning")
     }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use ottla_env::{Random, delay};
+use ottla_env::{BackOff, Random, delay};
 use ottla_model::StorageClass;
 use tokio::time::timeout;
 
@@ -68,7 +68,8 @@ impl ReliableStore {
         F: Future<Output = Result<T, StoreError>>,
     {
         budget.retries.deposit();
-        let mut pause = READ_PAUSE_FIRST;
+        let mut pauses =
+            BackOff::between(READ_PAUSE_FIRST, READ_PAUSE_MAX).with_jitter(self.random.clone());
         for attempts in 1.. {
             let error = match attempt().await {
                 Ok(done) => return Ok(done),
@@ -81,8 +82,7 @@ impl ReliableStore {
             }
             tracing::debug!(%error, key, attempts, "retry request");
             self.accounting.retried(&error);
-            delay(self.random.jitter(pause)).await;
-            pause = (pause * 2).min(READ_PAUSE_MAX);
+            delay(pauses.next_pause()).await;
         }
         unreachable!("the loop ends by returning")
     }

@@ -26,7 +26,7 @@
 //! brokers that have registered since the first.
 
 use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, commands, retry};
-use ottla_env::{Random, compiled_once, delay};
+use ottla_env::{BackOff, Random, compiled_once, delay};
 use ottla_model::{AppliedIndex, ArchiveLine, BrokerId, ClusterId, HostPort};
 use ottla_object_io::{Store, StoreError, keys, read_heights, write_height};
 use ottla_rpc::Peers;
@@ -327,15 +327,15 @@ async fn write_with_retries(
     random: &Random,
 ) -> Result<(), StaleCopyError> {
     let mut written = write_height(store, cluster, height, present).await;
-    let mut pause = HEIGHT_PAUSE_FIRST;
+    let mut pauses =
+        BackOff::between(HEIGHT_PAUSE_FIRST, std::time::Duration::MAX).with_jitter(random.clone());
     for _ in 1..HEIGHT_ATTEMPTS_MAX {
         let Err(error) = &written else { break };
         if matches!(error, StoreError::Full { .. }) {
             break;
         }
         tracing::debug!(target: LOG_TARGET, %error, "retrying the write of the last Raft log index");
-        delay(random.jitter(pause)).await;
-        pause *= 2;
+        delay(pauses.next_pause()).await;
         written = write_height(store, cluster, height, present).await;
     }
     written.map_err(StaleCopyError::Write)

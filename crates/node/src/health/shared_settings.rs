@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 use ottla_config::{Role, show_duration};
 use ottla_control_api::{CallError, ControlPlane, MemberRole, TypedCalls as _, queries};
-use ottla_env::delay;
+use ottla_env::{BackOff, delay};
 use ottla_model::{BrokerId, HostPort, JobId};
 use ottla_monitor::health::{NodeAnswer, NodeQuestion, NodeReport, ask_node};
 use ottla_rpc::{LocalNode, Peers};
@@ -91,10 +91,9 @@ pub struct SettingsComparison<'a> {
 impl SettingsComparison<'_> {
     /// Reports [`FaultKind::SettingsDiffer`] while a difference lasts. Never returns.
     pub async fn run(self, faults: &Faults) {
-        let mut pause = COMPARISON_PAUSE_FIRST;
+        let mut pauses = BackOff::between(COMPARISON_PAUSE_FIRST, COMPARISON_PAUSE_MAX);
         loop {
-            delay(pause).await;
-            pause = (pause * 2).min(COMPARISON_PAUSE_MAX);
+            delay(pauses.next_pause()).await;
             // Without a leader the last result stays.
             let Ok(others) = self.one_of_each_role().await else { continue };
             let (peers, question) = (self.peers, NodeQuestion::default());
