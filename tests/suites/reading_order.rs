@@ -68,6 +68,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "cut",
             "owned",
             "hold",
+            "registry_document",
             "checkpoint",
             "snapshot",
             "raft_log",

@@ -35,6 +35,7 @@ pub mod object;
 pub mod owned;
 pub mod raft_entry;
 pub mod raft_log;
+pub mod registry_document;
 pub mod snapshot;
 pub mod software_version;
 pub mod state;

@@ -6,6 +6,7 @@ use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use ottla_format::command::DocumentRange;
+use ottla_format::registry_document::{CONFIG_KIND, MODE_KIND, VERSION_KIND};
 use ottla_service::RegistryScope;
 use uuid::Uuid;
 
@@ -60,12 +61,12 @@ impl RegistryKeys {
         KeyPath(RegistryScope::DELETIONS_KEY.to_owned())
     }
 
-    fn of_kind(&self, kind: char) -> KeyPath {
+    fn of_kind(&self, kind: &str) -> KeyPath {
         KeyPath(self.scope.prefix()).text(kind)
     }
 
     pub fn contexts(&self) -> KeyPath {
-        self.of_kind('c')
+        self.of_kind("c")
     }
 
     pub fn context(&self, subject: &SubjectName) -> KeyPath {
@@ -73,25 +74,25 @@ impl RegistryKeys {
     }
 
     pub fn config(&self, subject: &SubjectName) -> KeyPath {
-        self.of_kind('k').subject(subject)
+        self.of_kind(CONFIG_KIND).subject(subject)
     }
 
     pub fn mode(&self, subject: &SubjectName) -> KeyPath {
-        self.of_kind('m').subject(subject)
+        self.of_kind(MODE_KIND).subject(subject)
     }
 
     pub fn schema(&self, context: &SubjectName, id: i32) -> KeyPath {
-        self.of_kind('s').schema(context, id)
+        self.of_kind("s").schema(context, id)
     }
 
     /// Followed by a version.
     pub fn versions(&self, subject: &SubjectName) -> KeyPath {
-        self.of_kind('v').subject(subject)
+        self.of_kind(VERSION_KIND).subject(subject)
     }
 
     /// The versions of at least the subjects with a prefix.
     pub fn versions_with_prefix(&self, prefix: &SubjectPrefix) -> DocumentRange {
-        let mut path = self.of_kind('v');
+        let mut path = self.of_kind(VERSION_KIND);
         if let SubjectPrefix::InContext(prefix) = prefix {
             path = path.text(prefix.context());
             path.0.push_str(prefix.name());
@@ -101,7 +102,7 @@ impl RegistryKeys {
 
     /// The versions that have a schema.
     pub fn uses(&self, context: &SubjectName, id: i32) -> KeyPath {
-        self.of_kind('u').schema(context, id)
+        self.of_kind("u").schema(context, id)
     }
 
     pub fn use_of(&self, id: i32, subject: &SubjectName, version: i32) -> KeyPath {
@@ -110,12 +111,12 @@ impl RegistryKeys {
 
     /// Followed by a schema that has this GUID or this digest.
     pub fn guid(&self, guid: Uuid) -> KeyPath {
-        self.of_kind('g').text(guid.simple())
+        self.of_kind("g").text(guid.simple())
     }
 
     /// Followed by a version of the subject, and a schema that refers to that.
     pub fn referrers(&self, subject: &SubjectName) -> KeyPath {
-        self.of_kind('r').subject(subject)
+        self.of_kind("r").subject(subject)
     }
 }
 

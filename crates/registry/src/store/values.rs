@@ -226,4 +226,42 @@ mod tests {
         }
         assert_eq!(StoredSchema::read(&[1, 255, 255, 255, 255, 0]), None);
     }
+
+    #[test]
+    fn the_state_machine_reads_what_the_registry_writes() {
+        use ottla_format::registry_document::{
+            SubjectDocument, SubjectDocumentKind as Kind, compatibility_in, is_deleted_in, mode_in,
+            schema_id_in,
+        };
+
+        use crate::settings::{RegistryMode, SubjectConfig};
+
+        let scope =
+            ottla_service::RegistryScope::of(ottla_model::NamespaceName::default_namespace());
+        let keys = RegistryKeys { scope };
+        let subject = SubjectName::stored("eu", "orders");
+        for (path, kind) in [
+            (keys.versions(&subject).number(7), Some(Kind::Version("0000000007"))),
+            (keys.config(&subject), Some(Kind::Config)),
+            (keys.mode(&subject), Some(Kind::Mode)),
+            (keys.use_of(3, &subject, 7), None),
+            (keys.schema(&subject, 3), None),
+        ] {
+            let expected = kind.map(|kind| SubjectDocument { context: "eu", name: "orders", kind });
+            assert_eq!(SubjectDocument::of_key(&path.key()), expected);
+        }
+        let text = |json: Vec<u8>| String::from_utf8(json).unwrap();
+        for deleted in [false, true] {
+            let json = text(json_of(&VersionValue { id: 12, bytes: 5, ts: 9, deleted }));
+            assert_eq!((schema_id_in(&json), is_deleted_in(&json)), (Some("12"), deleted));
+        }
+        let sent = r#"{"alias": "other", "compatibilityLevel": "FULL_TRANSITIVE"}"#;
+        let config: SubjectConfig = serde_json::from_str(sent).unwrap();
+        assert_eq!(compatibility_in(&text(json_of(&config))), Some("FULL_TRANSITIVE"));
+        assert_eq!(compatibility_in(&text(json_of(&SubjectConfig::default()))), None);
+        assert_eq!(
+            mode_in(&text(json_of(&RegistryMode::ReadOnlyOverride))),
+            Some("READONLY_OVERRIDE")
+        );
+    }
 }

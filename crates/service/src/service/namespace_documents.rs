@@ -53,7 +53,7 @@ impl RegistryScope {
     /// them once the namespace is being deleted.
     pub fn prefix(&self) -> String {
         let mut prefix = String::with_capacity(64);
-        prefix.extend([self.0.prefix(), "sr\0\0"]);
+        prefix.extend([self.0.prefix(), ottla_format::registry_document::REGISTRY_KEY_PREFIX]);
         prefix
     }
 

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 
 use ottla_format::command::DocumentWrite;
 use ottla_format::event::{ClusterEvent, EventData};
+use ottla_format::registry_document::{
+    SubjectDocument, SubjectDocumentKind, compatibility_in, is_deleted_in, mode_in, schema_id_in,
+};
 use ottla_model::NamespaceName;
 
 use super::configs::{NamedValues, changed_values, config_changed};
@@ -30,8 +33,7 @@ impl State {
         let mut seen = BTreeSet::new();
         for DocumentWrite { key, .. } in writes.iter().filter(|write| seen.insert(&write.key)) {
             let (namespace, local) = NamespaceName::split(key);
-            let parts: Vec<&str> = local.split_terminator('\0').collect();
-            let ["sr", "", kind @ ("v" | "k" | "m"), context, name, ref rest @ ..] = parts[..]
+            let Some(SubjectDocument { context, name, kind }) = SubjectDocument::of_key(local)
             else {
                 continue;
             };
@@ -46,13 +48,12 @@ impl State {
                 "" => name.to_owned(),
                 _ => format!(":.{context}:{name}"),
             };
-            let event = match (kind, rest) {
-                ("v", [version]) => version_event(&subject, version, json),
-                ("k", []) => {
-                    setting_event(&subject, "compatibility", r#""compatibilityLevel":""#, json)
+            let event = match kind {
+                SubjectDocumentKind::Version(version) => version_event(&subject, version, json),
+                SubjectDocumentKind::Config => {
+                    setting_event(&subject, "compatibility", compatibility_in, json)
                 }
-                ("m", []) => setting_event(&subject, "mode", "\"", json),
-                _ => continue,
+                SubjectDocumentKind::Mode => setting_event(&subject, "mode", mode_in, json),
             };
             events.push(namespace, event);
         }
@@ -63,19 +64,13 @@ fn text_of<'a>(documents: &'a DocumentTable, key: &str) -> Option<&'a str> {
     str::from_utf8(&documents.get(key)?.value).ok()
 }
 
-/// The letters, digits and underscores behind the first `marker`.
-fn word_after<'a>(json: Option<&'a str>, marker: &str) -> Option<&'a str> {
-    let (_, rest) = json?.split_once(marker)?;
-    rest.split(|character: char| !character.is_ascii_alphanumeric() && character != '_').next()
-}
-
 fn version_event(subject: &str, version: &str, json: DocumentDifference<'_>) -> ClusterEvent {
     let number = |digits: &str| digits.parse::<i64>().unwrap_or(-1);
     let data = EventData::default()
         .text("subject", subject)
         .number("version", number(version))
-        .number("id", number(word_after(json.new.or(json.old), r#""id":"#).unwrap_or_default()));
-    match json.new.is_none() || word_after(json.new, r#""deleted":"#) == Some("true") {
+        .number("id", number(json.new.or(json.old).and_then(schema_id_in).unwrap_or_default()));
+    match json.new.is_none_or(is_deleted_in) {
         true => {
             let data = data.flag("isPermanent", json.new.is_none());
             ClusterEvent::new("schema.deleted", "subjects", subject, data)
@@ -87,11 +82,11 @@ fn version_event(subject: &str, version: &str, json: DocumentDifference<'_>) -> 
 fn setting_event(
     subject: &str,
     setting: &str,
-    marker: &str,
+    value_in: fn(&str) -> Option<&str>,
     json: DocumentDifference<'_>,
 ) -> ClusterEvent {
-    let values = |json| -> NamedValues {
-        let value = word_after(json, marker);
+    let values = |json: Option<&str>| -> NamedValues {
+        let value = json.and_then(value_in);
         value.map(|value| (setting.to_owned(), value.to_owned())).into_iter().collect()
     };
     let namespace = NamespaceName::default_namespace();
