@@ -6,6 +6,7 @@
 
 mod avro;
 mod budget;
+pub mod calendar;
 mod columns;
 mod datum_error;
 mod error;

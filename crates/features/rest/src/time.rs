@@ -1,15 +1,10 @@
 //! Timestamps in requests and responses: milliseconds since 1970, or RFC 3339.
 
+use ottla_schemas::calendar::{CalendarDate, date_of_days, days_of_date};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 const DAY_MS: i64 = 86_400_000;
-
-/// The days from 1 March of the year 0 to 1 January 1970.
-const EPOCH_DAYS: i64 = 719_468;
-
-/// The days of 400 years, after which the calendar repeats.
-const ERA_DAYS: i64 = 146_097;
 
 /// A timestamp as a client sends it.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -36,15 +31,7 @@ impl SentTimestamp {
 
 /// A time in UTC. As in Java, whole seconds have no fraction.
 pub fn to_rfc3339(ms: i64) -> String {
-    let days = ms.div_euclid(DAY_MS) + EPOCH_DAYS;
-    let day_of_era = days.rem_euclid(ERA_DAYS);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let months_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * months_from_march + 2) / 5 + 1;
-    let month = (months_from_march + 2) % 12 + 1;
-    let year = days.div_euclid(ERA_DAYS) * 400 + year_of_era + i64::from(month <= 2);
+    let CalendarDate { year, month, day } = date_of_days(ms.div_euclid(DAY_MS));
     let seconds = ms.rem_euclid(DAY_MS) / 1_000;
     let time = format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60);
     match ms.rem_euclid(1_000) {
@@ -68,23 +55,12 @@ pub fn from_rfc3339(text: &str) -> Option<i64> {
         }
         _ => return None,
     };
-    let is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let month_days = match month {
-        2 => 28 + i64::from(is_leap_year),
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    let is_valid = (1..=month_days).contains(&day) && hour < 24 && minute < 60 && second <= 60;
+    let days = i64::from(days_of_date(year as i32, month as i32, day as i32)?);
+    let is_valid = hour < 24 && minute < 60 && second <= 60;
     if !is_valid || fraction.is_empty() || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     let fraction_ms: i64 = format!("{fraction:0<3.3}").parse().ok()?;
-    let year_from_march = year - i64::from(month <= 2);
-    let year_of_era = year_from_march.rem_euclid(400);
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    let days = year_from_march.div_euclid(400) * ERA_DAYS + day_of_era - EPOCH_DAYS;
     let seconds = (hour * 60 + minute - zone_minutes) * 60 + second;
     Some(days * DAY_MS + seconds * 1_000 + fraction_ms)
 }

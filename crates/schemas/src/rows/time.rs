@@ -1,26 +1,12 @@
 //! Dates and times as days and microseconds since 1970, in the Gregorian calendar.
 
+pub use crate::calendar::days_of_date;
+
 pub const MICROS_PER_MILLI: i64 = 1000;
 pub const MICROS_PER_SECOND: i64 = 1_000_000;
 pub const MICROS_PER_DAY: i64 = 86_400 * MICROS_PER_SECOND;
 pub const NANOS_PER_MICRO: i64 = 1000;
 pub const NANOS_PER_SECOND: i64 = 1_000_000_000;
-
-/// The days from the start of the year 1 to the start of 1970.
-const DAYS_BEFORE_1970: i32 = 719_162;
-
-/// The days since 1970 of a date in the years 0 to 9999, if it exists.
-pub fn days_of_date(year: i32, month: i32, day: i32) -> Option<i32> {
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let lengths = [31, 28 + i32::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let (length, earlier) = lengths.get(..usize::try_from(month).ok()?)?.split_last()?;
-    if !(0..=9999).contains(&year) || !(1..=*length).contains(&day) {
-        return None;
-    }
-    let years = year - 1;
-    let leap_days = years.div_euclid(4) - years.div_euclid(100) + years.div_euclid(400);
-    Some(365 * years + leap_days + earlier.iter().sum::<i32>() + day - 1 - DAYS_BEFORE_1970)
-}
 
 /// The microseconds since midnight. A leap second counts as the first of the next minute.
 pub fn micros_of_clock(hours: i32, minutes: i32, seconds: i32, nanos: i32) -> Option<i64> {

@@ -137,15 +137,10 @@ fn of_long(
     }))
 }
 
-/// The months from January 1970 to a day. Years begin in March here, so leap days come last.
+/// The months from January 1970 to a day.
 fn months(days: i64) -> i64 {
-    const ERA_DAYS: i64 = 146_097;
-    let since_year_zero = days + 719_468;
-    let era = since_year_zero.div_euclid(ERA_DAYS);
-    let day = since_year_zero.rem_euclid(ERA_DAYS);
-    let year = (day - day / 1460 + day / 36_524 - day / (ERA_DAYS - 1)) / 365;
-    let day_of_year = day - (365 * year + year / 4 - year / 100);
-    (era * 400 + year - 1970) * 12 + (5 * day_of_year + 2) / 153 + 2
+    let date = ottla_schemas::calendar::date_of_days(days);
+    (date.year - 1970) * 12 + date.month - 1
 }
 
 fn bucket(bytes: &[u8], count: u32) -> PartitionScalar {
