@@ -24,7 +24,7 @@
 //! | `messages` | tasks and results |
 //! | `stored` | documents, instances and payloads |
 //! | `reports`, `definition` | the values of the public interface |
-//! | `names`, `error`, `limits` | the names of topics; errors; bounds |
+//! | `error`, `limits` | errors; bounds |
 
 mod admin;
 mod definition;
@@ -34,7 +34,6 @@ mod judge;
 mod limits;
 mod log;
 mod messages;
-mod names;
 mod reports;
 mod stored;
 
@@ -44,5 +43,5 @@ pub use definition::{
 };
 pub use engine::pipeline_job;
 pub use error::{PipelineError, PipelineErrorKind};
-pub use names::{PIPELINE_KIND, PipelineNames};
+pub use ottla_format::owned::{PIPELINE_KIND, PipelineNames};
 pub use reports::*;

@@ -17,7 +17,7 @@ use crate::documents::{EndpointHead, HEAD_KEY, StepDocument, step_of_key};
 use crate::limits::STEP_NUMBER_MAX;
 
 /// The kinds of the ids that endpoints have.
-pub(crate) const INPUT_KIND: &str = "step input";
+pub(crate) const INPUT_KIND: &str = ottla_format::owned::STEP_INPUT_KIND;
 pub(crate) const OUTPUT_KIND: &str = "step output";
 
 /// The end of a message about an alias that an open endpoint has lost.

@@ -7,9 +7,11 @@
 //! | --- | --- |
 //! | this one | the results of changes and reads; the change itself is beside its command |
 //! | `stored` | their keys among all documents, and the head of an id |
+//! | `pipeline_names` | the names under which a pipeline owns documents, topics and groups |
 //! | `calls` | the messages of the private Kafka API |
 
 mod calls;
+mod pipeline_names;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -20,10 +22,17 @@ use bytes::Bytes;
 use ottla_model::{ProducerIdAndEpoch, TimestampMs};
 
 pub use self::calls::{OwnedAnswer, OwnedCall};
+pub use self::pipeline_names::{PIPELINE_KIND, PipelineNames};
 pub use self::stored::{OwnerHead, OwnerKeys};
 pub use crate::command::{DocumentWrite, OwnedChange, OwnedHold, OwnedReceipt, OwnedVersion};
 pub use crate::state::DocumentEntry;
 use crate::wire_value::wire_struct;
+
+/// The kind of the documents of an input of durable steps.
+pub const STEP_INPUT_KIND: &str = "step input";
+
+/// The key of the document with the unexpired steps of an endpoint (`docs/formats/steps.md`).
+pub const STEP_HEAD_KEY: &str = "head";
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,16 +5,13 @@ use std::sync::Arc;
 use ottla_control_api::{CallError, ControlPlane, DocumentRead, TypedCalls as _, queries};
 use ottla_format::command::DocumentRange;
 use ottla_format::hold::RecordHold;
-use ottla_format::owned::{OwnerHead, OwnerKeys};
+use ottla_format::owned::{OwnerHead, OwnerKeys, STEP_INPUT_KIND};
 use ottla_model::{PartitionIndex, quoted};
 
 use super::commands::command;
 use super::topics::{ObservedTopic, ObservedTopics};
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
-
-/// `ottla_steps`, which is above this crate, defines it.
-const INPUT_KIND: &str = "step input";
 
 /// A finding for each such input. `topics` were surveyed at `time_ms` or later, so they are older than the holds.
 pub(super) async fn survey(
@@ -30,7 +27,7 @@ pub(super) async fn survey(
         for entry in page.found.iter().flatten() {
             after = Some(Arc::clone(&entry.key));
             let head =
-                OwnerHead::decode(&entry.value).ok().filter(|head| *head.kind == *INPUT_KIND);
+                OwnerHead::decode(&entry.value).ok().filter(|head| *head.kind == *STEP_INPUT_KIND);
             if let Some((keys, head)) = OwnerKeys::of_head(&entry.key).zip(head) {
                 let evidence = losses(control, keys, &head, topics, time_ms).await?;
                 findings.extend((!evidence.is_empty()).then(|| finding(keys.0, evidence)));

@@ -2,40 +2,28 @@
 //!
 //! An engine works with its owner's rights on whatever it finds in its documents and its state topic. WRITE on the
 //! transactional id only allows a pause, and WRITE on the state topic a retry. So the generic operations on documents,
-//! transactions and topics refuse that state. `ottla_pipelines`, which is above this crate, defines the names.
+//! transactions and topics refuse that state.
 
 use std::collections::BTreeMap;
 
 use ottla_control_api::view::TopicInfo;
-use ottla_format::owned::OwnedChange;
+use ottla_format::owned::{OwnedChange, PIPELINE_KIND, PipelineNames};
 use ottla_model::{NamespaceName, TopicName, TransactionalId};
 
 use super::{Service, ServiceError, ServiceErrorKind as Kind};
 
-/// The kind of a pipeline's job, and of its documents.
-const PIPELINE_KIND: &str = "pipeline";
-
-const PREFIX: &str = "pipeline.";
-const ENGINE_SUFFIX: &str = ".engine";
-const STATE_SUFFIX: &str = ".state";
-
 const USE_COMMANDS: &str = "the documents of a pipeline change only through its commands: \
                             see `ottla apply` and `ottla pipeline`";
 
-/// Whether a stored name has the form of this part of a pipeline.
-fn has_form(stored: &str, suffix: &str) -> bool {
-    stored.ends_with(suffix) && NamespaceName::split(stored).1.starts_with(PREFIX)
-}
-
 /// Whether a topic could have the instances of a pipeline, by its stored name.
 pub(super) fn may_be_pipeline_state(topic: &TopicName) -> bool {
-    has_form(topic.as_str(), STATE_SUFFIX)
+    PipelineNames::of_state_topic(NamespaceName::split(topic.as_str()).1).is_some()
 }
 
 impl Service {
     /// Whether a transactional id has the documents of a pipeline. Only an id of that form costs a query.
     pub(super) async fn is_pipeline(&self, id: &TransactionalId) -> Result<bool, ServiceError> {
-        if !has_form(id.as_str(), ENGINE_SUFFIX) {
+        if PipelineNames::of_transactional_id(NamespaceName::split(id.as_str()).1).is_none() {
             return Ok(false);
         }
         Ok(*Box::pin(self.owned_kind(id)).await? == *PIPELINE_KIND)
@@ -43,10 +31,12 @@ impl Service {
 
     /// Whether a topic has the instances of a pipeline.
     pub(super) async fn is_pipeline_state(&self, topic: &TopicName) -> Result<bool, ServiceError> {
-        let Some(pipeline) = topic.as_str().strip_suffix(STATE_SUFFIX) else {
+        let (namespace, name) = NamespaceName::split(topic.as_str());
+        let Some(pipeline) = PipelineNames::of_state_topic(name) else {
             return Ok(false);
         };
-        self.is_pipeline(&TransactionalId::from(&*format!("{pipeline}{ENGINE_SUFFIX}"))).await
+        let id = format!("{}{}", namespace.prefix(), pipeline.transactional_id());
+        self.is_pipeline(&TransactionalId::from(&*id)).await
     }
 
     /// Refuses a client's change that would make or alter the documents of a pipeline.

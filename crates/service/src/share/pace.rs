@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_format::owned::PipelineNames;
 use ottla_model::{ClientKey, GroupId, NamespaceName};
 use tokio::time::Instant;
 
@@ -29,11 +30,10 @@ struct DeliveredTasks {
 }
 
 impl TaskPace {
-    /// `None` unless the stored id is that of a stage's share group, as `ottla_pipelines` names it.
+    /// `None` unless the stored id is that of a stage's share group.
     pub fn of_group(group: &str) -> Option<Self> {
-        let name = NamespaceName::split(group).1;
-        let stage = name.strip_prefix("pipeline.")?.strip_suffix(".queue")?;
-        (stage.split('.').count() == 2).then_some(Self { records_max: 1, delivered: None })
+        let pipeline = PipelineNames::of_share_group(NamespaceName::split(group).1);
+        pipeline.map(|_| Self { records_max: 1, delivered: None })
     }
 
     /// Notes the records of a response.

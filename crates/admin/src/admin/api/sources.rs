@@ -5,17 +5,15 @@ use std::ops::Range;
 use axum::http::StatusCode;
 use ottla_appends::{SOURCE_KEY, SOURCE_KIND, listed_summary};
 use ottla_model::varint;
-use ottla_pipelines::PIPELINE_KIND;
 use ottla_service::owned::{OwnerQuery, OwnerSummary};
+use ottla_service::owned::{PIPELINE_KIND, STEP_HEAD_KEY, STEP_INPUT_KIND};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::table::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
 
-/// These follow `docs/formats/steps.md`. The crate that writes them builds on this one.
-const STEP_INPUT_KIND: &str = "step input";
-const STEP_HEAD_KEY: &str = "head";
+/// The first byte of an endpoint's head (`docs/formats/steps.md`).
 const STEP_HEAD_VERSION: u8 = 1;
 
 /// A source of ordered appends, or an endpoint of steps.

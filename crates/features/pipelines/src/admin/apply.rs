@@ -20,12 +20,12 @@ use crate::engine::CLIENT_ID;
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::limits::{STAGE_NAMES_MAX, VERSIONS_MAX};
 use crate::log::{PipelineAccess, PipelineWriter, check_no_loop, check_output};
-use crate::names::PIPELINE_KIND;
 use crate::reports::{AppliedPipeline, PipelineChange};
 use crate::stored::{
     self, OWNER_KEY, PROGRESS_KEY, PipelineDocuments, PipelineProgress, TopicPositions, WRITER_KEY,
     version_key,
 };
+use ottla_format::owned::PIPELINE_KIND;
 
 impl Pipelines {
     /// Creates a pipeline, or gives it a new version for the instances that start afterwards. The caller becomes its

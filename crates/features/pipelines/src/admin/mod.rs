@@ -25,8 +25,8 @@ use crate::definition::PipelineDefinition;
 use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::limits::{TAKEOVER_ATTEMPTS_MAX, TAKEOVER_PAUSE};
 use crate::log::{PipelineAccess, PipelineWriter};
-use crate::names::{PIPELINE_KIND, PipelineNames};
 use crate::stored::{PipelineDocuments, WRITER_KEY, WriterMark};
+use ottla_format::owned::{PIPELINE_KIND, PipelineNames};
 
 /// The pipelines of a cluster, through one of its brokers. Cheap to clone.
 #[derive(Clone)]

@@ -6,9 +6,9 @@ use ottla_service::owned::OwnerQuery;
 
 use super::Pipelines;
 use crate::error::{PipelineError, PipelineErrorKind};
-use crate::names::{PIPELINE_KIND, PipelineNames};
 use crate::reports::{EngineHealth, PipelineState, PipelineStatus, StageHealth, StageStatus};
 use crate::stored::{PipelineDocuments, StageProgress};
+use ottla_format::owned::{PIPELINE_KIND, PipelineNames};
 
 pub(super) const NO_JOB: &str =
     "the pipeline has no job, because an apply or a deletion was interrupted: repeat that";

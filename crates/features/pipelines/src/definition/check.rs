@@ -8,7 +8,7 @@ use crate::limits::{
     DEFINITION_BYTES_MAX, EVENT_TYPES_MAX, NAME_BYTES_MAX, OUTPUTS_MAX, RETRIES_MAX, RUNNING_MAX,
     STAGES_MAX, TASK_PARTITIONS_MAX, TIMEOUT_MS_MIN, WAIT_MS_MAX,
 };
-use crate::names::PipelineNames;
+use ottla_format::owned::PipelineNames;
 
 impl PipelineDefinition {
     /// Checks all that needs no cluster.

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::graph::StageGraph;
-use crate::names::PipelineNames;
+use ottla_format::owned::PipelineNames;
 
 /// Stages of work on each record of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

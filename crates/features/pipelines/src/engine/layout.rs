@@ -9,8 +9,8 @@ use ottla_service::{ClientTopic, ServiceErrorKind};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{HISTORY_TARGET, STATE_TARGET, TargetTopics};
 use crate::log::{PipelineAccess, check_no_loop, check_output, check_own};
-use crate::names::PipelineNames;
 use crate::stored::{PipelineDocuments, TopicPositions};
+use ottla_format::owned::PipelineNames;
 
 /// A topic that an engine reads.
 #[derive(Clone, Debug, PartialEq, Eq)]

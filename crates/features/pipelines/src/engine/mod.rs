@@ -30,8 +30,8 @@ use crate::error::{PipelineError, PipelineErrorKind, PipelineResult};
 use crate::judge::ResultPlace;
 use crate::limits::{FRUITLESS_SESSIONS_MAX, JOB_INTERVAL};
 use crate::log::{PipelineAccess, PipelineWriter};
-use crate::names::{PIPELINE_KIND, PipelineNames};
 use crate::stored::{PipelineProgress, WriterMark};
+use ottla_format::owned::{PIPELINE_KIND, PipelineNames};
 
 /// The client id of engines, for quotas.
 pub(crate) const CLIENT_ID: &str = "ottla-pipeline";

@@ -19,8 +19,8 @@ pub(crate) use self::reader::{InputPosition, LogFetchError, LogReader};
 pub(crate) use self::writer::{PipelineWriter, RoundFailure};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::TargetTopic;
-use crate::names::PipelineNames;
 use crate::stored::{PipelineDocuments, RUNNING_PARTITION, STATE_PARTITIONS};
+use ottla_format::owned::PipelineNames;
 
 const START_ANEW: &str = "run `ottla pipeline delete`, and then apply the pipeline again";
 

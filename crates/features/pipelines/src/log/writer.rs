@@ -24,8 +24,8 @@ use crate::limits::{
     ADMINISTRATOR_WAIT, BATCH_BYTES, REQUEST_TIMEOUT, ROUND_BYTES, TAKEOVER_PAUSE,
     TRANSACTION_TIMEOUT_MS,
 };
-use crate::names::PIPELINE_KIND;
 use crate::stored::{self, PipelineDocuments, WRITER_KEY, WriterMark};
+use ottla_format::owned::PIPELINE_KIND;
 
 const OVER_LIMIT: &str = "the namespace is at its limit transactional.ids or open.transactions: ask the \
                           cluster's operator to raise it with `ottla namespace alter`";

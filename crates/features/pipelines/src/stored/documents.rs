@@ -11,8 +11,8 @@ use ottla_service::owned::OwnedDocuments;
 use super::decode;
 use crate::definition::{PipelineDefinition, StageGraph};
 use crate::error::{PipelineError, PipelineResult};
-use crate::names::PIPELINE_KIND;
 use crate::reports::{PipelineCounts, PipelineNotice};
+use ottla_format::owned::PIPELINE_KIND;
 
 pub(crate) const PROGRESS_KEY: &str = "progress";
 pub(crate) const WRITER_KEY: &str = "writer";

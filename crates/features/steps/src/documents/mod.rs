@@ -17,7 +17,7 @@ use crate::tally::RecordTally;
 const VERSION: u8 = 1;
 
 /// The key of an [`EndpointHead`].
-pub(crate) const HEAD_KEY: &str = "head";
+pub(crate) const HEAD_KEY: &str = ottla_format::owned::STEP_HEAD_KEY;
 /// The key of an input's [`InputTopics`], or of an output's [`RangeTopic`].
 pub(crate) const TOPICS_KEY: &str = "topics";
 /// The beginning of the key of a [`RecordedStep`], or of the [`RecordTally`] of an output's step.

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_control_api::{CallError, DocumentRead, TypedCalls as _, queries};
 use ottla_env::Clock;
 use ottla_format::hold::RecordHold;
-use ottla_format::owned::OwnerKeys;
+use ottla_format::owned::{OwnerKeys, PipelineNames};
 use ottla_model::{NamespaceName, TimestampMs, TopicId, TopicName, counted, printable};
 use ottla_node::utc;
-use ottla_pipelines::PipelineNames;
 
 use super::topics::TopicSurvey;
 use crate::access::ClusterAccess;

@@ -1,5 +1,7 @@
 //! The names of a pipeline's topics, groups and transactional id. All begin with `pipeline.NAME.`, so that one prefixed
 //! ACL covers them. The names of pipelines and stages have no dot.
+//!
+//! Every broker guards a pipeline's documents and its state topic by these names, whatever features it runs.
 
 /// The kind of a pipeline's job, and of its documents.
 pub const PIPELINE_KIND: &str = "pipeline";
@@ -18,7 +20,7 @@ impl<'a> PipelineNames<'a> {
     }
 
     /// The pipeline whose state, history, tasks or results a topic has, by its name. No output may go there.
-    pub(crate) fn of_reserved_topic(topic: &'a str) -> Option<Self> {
+    pub fn of_reserved_topic(topic: &'a str) -> Option<Self> {
         let parts: Vec<&str> = topic.strip_prefix(PREFIX)?.split('.').collect();
         match parts[..] {
             [name, "state" | "history"] | [name, _, "tasks" | "results"] => Some(Self(name)),
@@ -29,6 +31,26 @@ impl<'a> PipelineNames<'a> {
     /// The pipeline of an engine's transactional id.
     pub fn of_transactional_id(id: &'a str) -> Option<Self> {
         Some(Self(id.strip_prefix(PREFIX)?.strip_suffix(ENGINE_SUFFIX)?))
+    }
+
+    /// The pipeline whose running instances a topic would have, by its name.
+    pub fn of_state_topic(topic: &'a str) -> Option<Self> {
+        Some(Self(topic.strip_prefix(PREFIX)?.strip_suffix(".state")?))
+    }
+
+    /// The pipeline of a stage's consumer group, by the group's name.
+    pub fn of_consumer_group(group: &'a str) -> Option<Self> {
+        Self::of_stage(group.strip_suffix(".workers")?)
+    }
+
+    /// The pipeline of a stage's share group, by the group's name.
+    pub fn of_share_group(group: &'a str) -> Option<Self> {
+        Self::of_stage(group.strip_suffix(".queue")?)
+    }
+
+    fn of_stage(prefix: &'a str) -> Option<Self> {
+        let (name, stage) = prefix.strip_prefix(PREFIX)?.split_once('.')?;
+        (!stage.contains('.')).then_some(Self(name))
     }
 
     /// The beginning of all its names.
