@@ -12,7 +12,7 @@
 //! # Absent knowledge
 //!
 //! This crate knows no settings and no operation of either API. The admin listener has its own connections and limits,
-//! and uses only `hosts`, `credentials` and two functions of `openapi`.
+//! and uses only `hosts`, `credentials` and `openapi`.
 //!
 //! | Module | Job |
 //! | --- | --- |
@@ -55,8 +55,8 @@ pub use gate::HttpSecurity;
 pub use hosts::AllowedHosts;
 pub use logins::HttpLoginWatch;
 pub use memory::{HttpMemory, HttpReservation};
-pub use openapi::{bound_integers, query_parameters};
+pub use openapi::{OpenApiFile, OpenApiHead, query_parameters};
 pub use request::{HttpRequest, json_fault, no_content};
-pub use route::HttpRoute;
+pub use route::{HttpRoute, SchemaMaker};
 pub use server::{HttpServer, HttpServerParts};
 pub use table::{HttpApi, HttpApiInfo, RouteTable};

@@ -17,56 +17,100 @@ const ERRORS: &str = "400, 422: invalid input. 401: no valid credential. 403: no
                       413: too large. 429: over a quota; wait for Retry-After. 503: retry, or ask \
                       another node.";
 
-/// Inputs are inline, because a type may differ between a request and a response.
-struct SchemaGenerators {
+/// An OpenAPI 3.1 file while its operations are added. The admin API writes its own with it, too.
+pub struct OpenApiFile {
+    /// Inputs are inline, because a type may differ between a request and a response.
     inputs: SchemaGenerator,
     outputs: SchemaGenerator,
+    paths: Value,
+}
+
+/// The parts of an OpenAPI file that concern the whole API.
+#[derive(Clone, Copy, Debug)]
+pub struct OpenApiHead<'a> {
+    /// The name of the API.
+    pub title: &'a str,
+    /// Its version.
+    pub version: &'a str,
+    /// Its description.
+    pub description: &'a str,
+    /// The origin of its bearer tokens.
+    pub tokens: &'a str,
+    /// Whether the file offers requests without a credential: to a node without security, or with a client certificate.
+    pub is_login_optional: bool,
 }
 
 pub(crate) fn describe<'a>(
     info: &HttpApiInfo,
     routes: impl Iterator<Item = &'a HttpRoute>,
 ) -> Value {
-    let settings = SchemaSettings::draft2020_12()
-        .with(|settings| settings.definitions_path = "/components/schemas".into());
-    let inline = settings.clone().with(|settings| settings.inline_subschemas = true);
-    let mut generators = SchemaGenerators {
-        inputs: inline.into_generator(),
-        outputs: settings.for_serialize().into_generator(),
-    };
-    let mut paths = json!({});
+    let mut file = OpenApiFile::default();
     for route in routes {
-        let method = route.method.as_str().to_lowercase();
-        paths[route.path][method] = generators.operation(route, info);
+        let operation = file.operation(route, info);
+        file.add(route.method.as_str(), route.path, operation);
     }
-    // An input has a definition only if it is recursive.
-    let mut schemas = generators.inputs.take_definitions(false);
-    schemas.extend(generators.outputs.take_definitions(false));
-    json!({
-        "openapi": "3.1.0",
-        "info": {
-            "title": info.title,
-            "version": env!("CARGO_PKG_VERSION"),
-            "description": info.description,
-        },
-        // The last one is for a node without security, and for client certificates.
-        "security": [{"password": []}, {"token": []}, {}],
-        "paths": paths,
-        "components": {
-            "schemas": schemas,
-            "securitySchemes": {
-                "password": {"type": "http", "scheme": "basic"},
-                "token": {"type": "http", "scheme": "bearer", "description": "Of oauth.issuer."},
-            },
-        },
+    file.finish(OpenApiHead {
+        title: info.title,
+        version: env!("CARGO_PKG_VERSION"),
+        description: info.description,
+        tokens: "Of oauth.issuer.",
+        is_login_optional: true,
     })
 }
 
-impl SchemaGenerators {
-    fn input(&mut self, make: SchemaMaker) -> Value {
+impl Default for OpenApiFile {
+    fn default() -> Self {
+        let settings = SchemaSettings::draft2020_12()
+            .with(|settings| settings.definitions_path = "/components/schemas".into());
+        let inline = settings.clone().with(|settings| settings.inline_subschemas = true);
+        Self {
+            inputs: inline.into_generator(),
+            outputs: settings.for_serialize().into_generator(),
+            paths: json!({}),
+        }
+    }
+}
+
+impl OpenApiFile {
+    /// The schema of a body or a query.
+    pub fn input(&mut self, make: SchemaMaker) -> Value {
         let mut schema = make(&mut self.inputs);
         bound_integers(&mut schema);
         schema.to_value()
+    }
+
+    /// The schema of a response. Its named types become components of the file.
+    pub fn output(&mut self, make: SchemaMaker) -> Value {
+        make(&mut self.outputs).to_value()
+    }
+
+    /// Adds the description of an operation.
+    pub fn add(&mut self, method: &str, path: &str, operation: Value) {
+        let place = &mut self.paths[path][method.to_lowercase()];
+        assert!(place.is_null(), "{method} {path} has one operation");
+        *place = operation;
+    }
+
+    /// The whole file.
+    pub fn finish(mut self, head: OpenApiHead<'_>) -> Value {
+        // An input has a definition only if it is recursive.
+        let mut schemas = self.inputs.take_definitions(false);
+        schemas.extend(self.outputs.take_definitions(false));
+        let mut security = vec![json!({"password": []}), json!({"token": []})];
+        security.extend(head.is_login_optional.then(|| json!({})));
+        json!({
+            "openapi": "3.1.0",
+            "info": {"title": head.title, "version": head.version, "description": head.description},
+            "security": security,
+            "paths": self.paths,
+            "components": {
+                "schemas": schemas,
+                "securitySchemes": {
+                    "password": {"type": "http", "scheme": "basic"},
+                    "token": {"type": "http", "scheme": "bearer", "description": head.tokens},
+                },
+            },
+        })
     }
 
     fn operation(&mut self, route: &HttpRoute, info: &HttpApiInfo) -> Value {
@@ -135,7 +179,7 @@ impl SchemaGenerators {
             match response.content {
                 RouteContent::Nothing => {}
                 RouteContent::Json(make) => {
-                    described["content"] = content(media_types, make(&mut self.outputs).as_value());
+                    described["content"] = content(media_types, &self.output(make));
                 }
                 RouteContent::Text(description) => {
                     described["description"] = description.into();
@@ -159,7 +203,7 @@ fn content<'a>(media_types: impl Iterator<Item = &'a str>, schema: &Value) -> Va
 }
 
 /// OpenAPI has no formats for unsigned integers, so their ranges are spelled out.
-pub fn bound_integers(schema: &mut Schema) {
+fn bound_integers(schema: &mut Schema) {
     let bound = |schema: &mut Schema| {
         let maximum = match schema.get("format").and_then(Value::as_str) {
             Some("uint32") => u32::MAX.into(),

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::path::PathPattern;
 
 /// Makes the schema of a type, when the OpenAPI file is written.
-pub(crate) type SchemaMaker = fn(&mut SchemaGenerator) -> Schema;
+pub type SchemaMaker = fn(&mut SchemaGenerator) -> Schema;
 
 /// One operation of an API.
 pub struct HttpRoute {

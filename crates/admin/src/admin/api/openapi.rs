@@ -1,9 +1,8 @@
 //! The OpenAPI description, from the table of operations and the types of their functions.
 
-use ottla_http_server::{bound_integers, query_parameters};
+use ottla_http_server::{OpenApiFile, OpenApiHead, query_parameters};
 use ottla_model::admin_port::NAMESPACE_HEADER;
-use schemars::Schema;
-use schemars::generate::SchemaSettings;
+use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
 use super::table::{ApiOperation, ApiRight, NoFields, OPERATIONS, OperationScope};
@@ -15,55 +14,41 @@ pub(super) async fn get_openapi(_: &ApiCall, _: NoFields) -> ApiResult<Value> {
 
 /// The description of the API, in OpenAPI 3.1.
 pub fn openapi() -> Value {
-    let settings = SchemaSettings::draft2020_12;
-    let mut inputs = settings().with(|all| all.inline_subschemas = true).into_generator();
-    let mut outputs = settings()
-        .for_serialize()
-        .with(|all| all.definitions_path = "/components/schemas".into())
-        .into_generator();
-    let mut paths = json!({});
+    let mut file = OpenApiFile::default();
     for operation in OPERATIONS {
-        let schemas = (operation.schemas)([&mut inputs, &mut outputs]);
-        paths[operation.path()][operation.method().to_lowercase()] = described(operation, schemas);
+        let description = described(&mut file, operation);
+        file.add(operation.method(), operation.path(), description);
     }
     let error = json!({
         "description": "400: invalid input. 401: no valid credential. 403: no right. 404: no such \
                         resource. 409: the resource's state forbids it. 429: over a quota; wait for \
                         Retry-After. 503: retry, or ask another node.",
-        "content": content(&outputs.subschema_for::<ApiError>()),
+        "content": content(&file.output(SchemaGenerator::subschema_for::<ApiError>)),
     });
-    json!({
-        "openapi": "3.1.0",
-        "info": {
-            "title": "Ottla",
-            "version": "1",
-            "description": "The API of a node's admin listener. Later releases only add to it. A user of a \
-                            namespace gets 403 where x-ottla-scope is cluster.",
-        },
-        "security": [{"password": []}, {"token": []}],
-        "paths": paths,
-        "components": {
-            "schemas": outputs.definitions(),
-            "parameters": {"Namespace": {
-                "name": NAMESPACE_HEADER,
-                "in": "header",
-                "description": "The namespace in which an operator of the cluster acts. Not set: the user's own.",
-                "schema": {"type": "string", "pattern": "^[a-z][a-z0-9-]{0,39}$"},
-            }},
-            "responses": {"Error": error},
-            "securitySchemes": {
-                "password": {"type": "http", "scheme": "basic"},
-                "token": {"type": "http", "scheme": "bearer", "description": "Of a session, or of oauth.issuer."},
-            },
-        },
-    })
+    let mut whole = file.finish(OpenApiHead {
+        title: "Ottla",
+        version: "1",
+        description: "The API of a node's admin listener. Later releases only add to it. A user of a \
+                      namespace gets 403 where x-ottla-scope is cluster.",
+        tokens: "Of a session, or of oauth.issuer.",
+        is_login_optional: false,
+    });
+    whole["components"]["responses"] = json!({"Error": error});
+    whole["components"]["parameters"] = json!({"Namespace": {
+        "name": NAMESPACE_HEADER,
+        "in": "header",
+        "description": "The namespace in which an operator of the cluster acts. Not set: the user's own.",
+        "schema": {"type": "string", "pattern": "^[a-z][a-z0-9-]{0,39}$"},
+    }});
+    whole
 }
 
-fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Value {
-    bound_integers(&mut input);
+fn described(file: &mut OpenApiFile, operation: &ApiOperation) -> Value {
+    let [input, output] = (operation.schemas)();
+    let input = file.input(input);
+    let output = file.output(output);
     let error = json!({"$ref": "#/components/responses/Error"});
-    let mut parameters =
-        if operation.has_body() { Vec::new() } else { query_parameters(input.as_value()) };
+    let mut parameters = if operation.has_body() { Vec::new() } else { query_parameters(&input) };
     if operation.has_name() {
         parameters.push(
             json!({"name": "name", "in": "path", "required": true, "schema": {"type": "string"}}),
@@ -97,6 +82,6 @@ fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Valu
     described
 }
 
-fn content(schema: &Schema) -> Value {
+fn content(schema: &Value) -> Value {
     json!({"application/json": {"schema": schema}})
 }

@@ -1,7 +1,8 @@
 //! The table of all operations.
 
 use futures_util::future::BoxFuture;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use ottla_http_server::SchemaMaker;
+use schemars::{JsonSchema, SchemaGenerator};
 use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
@@ -92,8 +93,8 @@ pub(super) struct ApiOperation {
     pub right: ApiRight,
     /// Decodes the query or the body, and encodes the result.
     pub run: for<'a> fn(&'a ApiCall, &'a [u8]) -> PendingJson<'a>,
-    /// The schemas of the input and of the output, each from its generator.
-    pub schemas: fn([&mut SchemaGenerator; 2]) -> [Schema; 2],
+    /// The schemas of the input and of the output.
+    pub schemas: fn() -> [SchemaMaker; 2],
 }
 
 /// No input, or no output.
@@ -112,7 +113,7 @@ macro_rules! operations {
             run: |call, input| {
                 Box::pin(async move { encode(&$module::$handler(call, decode(call, input)?).await?) })
             },
-            schemas: |generators| schemas_of($module::$handler, generators),
+            schemas: || schemas_of($module::$handler),
         },)+];
         $(const _: () = assert!(
             $right.is_audited() || matches!($line.as_bytes(), [b'G', b'E', b'T', ..]),
@@ -355,7 +356,6 @@ fn encode(output: &impl Serialize) -> ApiResult<Vec<u8>> {
 
 fn schemas_of<I: JsonSchema, O: JsonSchema>(
     _handler: impl AsyncFn(&ApiCall, I) -> ApiResult<O>,
-    [inputs, outputs]: [&mut SchemaGenerator; 2],
-) -> [Schema; 2] {
-    [I::json_schema(inputs), outputs.subschema_for::<O>()]
+) -> [SchemaMaker; 2] {
+    [I::json_schema, SchemaGenerator::subschema_for::<O>]
 }
