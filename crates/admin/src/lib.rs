@@ -11,8 +11,4 @@
 mod admin;
 pub mod limits;
 
-pub use admin::{
-    Admin, AdminLogin, AdminSecurity, ApiList, ClientList, LogFilterChange, LogFilterOutcome,
-    NodeList, Phase, Revocation, RevocationOutcome, SourceReport, SourceReportPage, TablePhase,
-    TableReport, TableSize, openapi,
-};
+pub use admin::{Admin, AdminLogin, AdminSecurity, Phase, api};

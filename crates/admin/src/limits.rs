@@ -37,7 +37,7 @@ pub const OPERATION_TIME_MAX: Duration = Duration::from_secs(9);
 /// The time for an operation on links, by which its connection lives longer. It may ask a distant source about
 /// thousands of topics, and a promotion watches that source for some seconds. The deletion of a namespace has it too,
 /// and so have the changes of pipelines and the searches for their instances.
-pub const LINK_OPERATION_TIME_MAX: Duration = Duration::from_secs(120);
+pub const LONG_OPERATION_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// Concurrent operations on links that ask a source. A step of a verification holds some tens of MiB.
 pub const LINK_TURNS: usize = 8;

@@ -8,6 +8,7 @@
 pub mod acls;
 pub mod address;
 pub mod admin;
+pub mod admin_operation;
 pub mod cluster;
 pub mod context;
 pub mod credentials;

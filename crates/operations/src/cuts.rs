@@ -2,17 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_admin::api::table::{CREATE_CUT, DELETE_CUT, GET_CUT, LIST_CUTS};
+use ottla_admin::api::{CutName, CutQuery, CutRequest, NoFields};
 use ottla_client::admin::NodeClient;
 use ottla_client::cluster::ClusterClient;
-use ottla_client::cuts::{CutCreation, CutList, CutPage, CutRow};
+use ottla_client::cuts::{CutCreation, CutRow};
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::http::percent_encoded;
 use ottla_client::topics::{OffsetRanges, TopicPlacement};
 use ottla_model::counted;
 use ottla_model::cut::{ClusterCut, CutError, CutSummary, DescribedCut, PartitionCut};
 use ottla_wire::cut_filter::CutFilter;
-use serde::de::IgnoredAny;
-use serde_json::json;
 
 pub use ottla_service::NewCut;
 
@@ -22,24 +21,24 @@ pub struct CutClient(pub NodeClient);
 impl CutClient {
     /// Creates a cut, and returns once a restore would keep it.
     pub async fn create(&self, new: &NewCut) -> Result<CutCreation, Failure> {
-        let body = json!({
-            "name": new.name,
-            "topics": new.topics,
-            "holdMs": new.hold.map(|hold| hold.as_millis() as u64),
-            "holdFrom": new.hold_from,
-            "ifNotExists": new.may_exist,
-        });
-        self.0.post("/v1/cut", &body).await
+        let request = CutRequest {
+            name: new.name.clone(),
+            topics: new.topics.clone(),
+            hold_ms: new.hold.map(|hold| hold.as_millis() as u64),
+            hold_from: new.hold_from.clone(),
+            if_not_exists: new.may_exist,
+        };
+        self.0.ask(CREATE_CUT, &request).await
     }
 
     /// All cuts, the oldest first.
     pub async fn list(&self) -> Result<Vec<CutRow>, Failure> {
-        Ok(self.0.get::<CutList>("/v1/cuts").await?.cuts)
+        Ok(self.0.ask(LIST_CUTS, &NoFields {}).await?.cuts)
     }
 
     /// A cut with the topics that the user may describe.
     pub async fn describe(&self, name: &str) -> Result<DescribedCut, Failure> {
-        self.read_pages(name, &path_of(name)).await
+        self.read_pages(name, None).await
     }
 
     /// The same for a reader of these names. It also has those that are aliases, each with the offsets of its topic.
@@ -54,8 +53,7 @@ impl CutClient {
         let DescribedCut { cut, mut present } = self.describe(name).await?;
         let ClusterCut { summary, mut topics } = cut;
         for alias in self.aliases_among(used_names).await? {
-            let path = format!("{}&topic={}", path_of(name), percent_encoded(&alias));
-            let of_alias = self.read_pages(name, &path).await?;
+            let of_alias = self.read_pages(name, Some(alias.clone())).await?;
             if of_alias.cut.summary.position != summary.position {
                 return Err(changed(name));
             }
@@ -81,8 +79,9 @@ impl CutClient {
         Ok(aliases.filter(|alias| names.contains(alias.as_str())).collect())
     }
 
-    async fn read_pages(&self, name: &str, path: &str) -> Result<DescribedCut, Failure> {
-        let mut page: CutPage = self.0.get(path).await?;
+    async fn read_pages(&self, name: &str, topic: Option<String>) -> Result<DescribedCut, Failure> {
+        let mut query = CutQuery { cut: name.to_owned(), topic, after: String::new() };
+        let mut page = self.0.ask(GET_CUT, &query).await?;
         let first = page.cut.clone();
         let mut topics = Vec::new();
         let mut present = BTreeMap::new();
@@ -95,7 +94,8 @@ impl CutClient {
                 topics.push(topic);
             }
             let Some(after) = page.next else { break };
-            page = self.0.get(&format!("{path}&after={}", percent_encoded(&after))).await?;
+            query.after = after;
+            page = self.0.ask(GET_CUT, &query).await?;
             if page.cut != first {
                 return Err(changed(name));
             }
@@ -105,16 +105,12 @@ impl CutClient {
 
     /// Deletes a cut with its hold.
     pub async fn delete(&self, name: &str) -> Result<(), Failure> {
-        self.0.delete::<IgnoredAny>(&path_of(name)).await.map(drop)
+        self.0.perform(DELETE_CUT, &CutName { cut: name.to_owned() }).await
     }
 }
 
 fn changed(name: &str) -> Failure {
     Failure::new(format!("cut {name} has changed; repeat the command"))
-}
-
-fn path_of(name: &str) -> String {
-    format!("/v1/cut?cut={}", percent_encoded(name))
 }
 
 /// The failure of a command that cannot use a cut.

@@ -29,7 +29,7 @@ use super::routes::router;
 use super::{LOG_TARGET, Shared};
 use crate::limits::{
     ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX,
-    LINK_OPERATION_TIME_MAX,
+    LONG_OPERATION_TIME_MAX,
 };
 
 /// The routes of a port.
@@ -98,7 +98,7 @@ impl AdminPort {
         let mut answer = pin!(self.answer(socket, client.ip().to_canonical(), life.clone()));
         let mut answered = timeout(ADMIN_CONNECTION_TIME_MAX, &mut answer).await;
         if answered.is_err() && life.is_extended() {
-            answered = timeout(LINK_OPERATION_TIME_MAX, answer).await;
+            answered = timeout(LONG_OPERATION_TIME_MAX, answer).await;
         }
         match answered {
             Ok(Ok(())) => {}

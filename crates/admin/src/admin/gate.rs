@@ -58,7 +58,7 @@ pub struct AdminLogin {
 /// The right on the whole cluster that a route needs. No user of a namespace has one. A change has the name
 /// of its action in the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AdminRight {
+pub enum AdminRight {
     /// DESCRIBE on the cluster.
     Describe,
     /// ALTER on the cluster.

@@ -11,7 +11,7 @@
 //! | `handlers`, `tunnel` | the answers |
 //! | `api`, `console`, `sessions` | the JSON API under `/v1`, the files of the console, and its logins |
 
-mod api;
+pub mod api;
 mod connections;
 mod console;
 mod gate;
@@ -44,10 +44,6 @@ use self::connections::{AdminPort, PortPurpose};
 use self::gate::AdminGate;
 use self::tunnel::Tunnels;
 
-pub use self::api::{
-    ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, Revocation,
-    RevocationOutcome, SourceReport, SourceReportPage, TablePhase, TableReport, TableSize, openapi,
-};
 pub use self::gate::{AdminLogin, AdminSecurity};
 
 /// The name by which `log.filter` selects these lines.

@@ -73,7 +73,7 @@ pub(super) fn router(purpose: PortPurpose, shared: &Shared) -> Router {
 
 async fn api_or_console(State(shared): State<Shared>, request: Request) -> Response {
     let path = request.uri().path();
-    if path.starts_with("/v1/") {
+    if path.starts_with(ottla_client::admin_operation::API_PREFIX) {
         return console::protected(Box::pin(api::serve(shared, request)).await);
     }
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);

@@ -1,9 +1,9 @@
 //! `ottla client`: the connected clients of all brokers.
 
 use clap::Subcommand;
-use ottla_admin::ClientList;
+use ottla_admin::api::table::LIST_CLIENTS;
+use ottla_admin::api::{ClientList, ListQuery};
 use ottla_client::failure::Failure;
-use ottla_client::http::percent_encoded;
 use ottla_monitor::activity::ConnectedClient;
 use ottla_monitor::client_failure::ClientFailure;
 
@@ -36,12 +36,9 @@ pub enum ClientCommand {
 
 /// Runs a command about clients.
 pub fn run_client(ClientCommand::List { search, node }: &ClientCommand) -> Result<(), Failure> {
-    let path = format!(
-        "/v1/clients?limit=10000&search={}",
-        percent_encoded(search.as_deref().unwrap_or_default())
-    );
+    let query = ListQuery::longest_page(search.as_deref().unwrap_or_default());
     let ClientList { items, total, failures, errors } =
-        block_on(async { node.address.admin().await?.get(&path).await })?;
+        block_on(async { node.address.admin().await?.ask(LIST_CLIENTS, &query).await })?;
     match node.output {
         OutputFormat::Json => print_json_with("Client", &items, "failures", &failures)?,
         OutputFormat::Table => {

@@ -1,6 +1,7 @@
 //! `ottla doctor`: the ranked findings about a cluster.
 
-use hyper::Method;
+use ottla_admin::api::FindingsQuery;
+use ottla_admin::api::table::GET_FINDINGS;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_monitor::health::{Diagnosis, Finding, HealthVerdict, Severity};
@@ -45,9 +46,7 @@ pub fn run_doctor(node: &NodeArgs) -> Result<(), Failure> {
 
 /// Asks a node, which makes every node probe its store.
 pub async fn diagnose(node: &NodeClient) -> Result<Diagnosis, Failure> {
-    if let Some(diagnosis) =
-        node.try_call(Method::GET, "/v1/findings?probe=true", String::new()).await?
-    {
+    if let Some(diagnosis) = node.try_ask(GET_FINDINGS, &FindingsQuery { probe: true }).await? {
         return Ok(diagnosis);
     }
     let report = node.health().await?;

@@ -1,7 +1,7 @@
 //! `ottla table`: the Iceberg tables of topics.
 
 use clap::{Args, Subcommand};
-use ottla_admin::{ApiList, TableReport};
+use ottla_admin::api::{ApiList, TableReport};
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;

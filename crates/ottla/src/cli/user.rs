@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use hyper::Method;
-use ottla_admin::{Revocation, RevocationOutcome};
+use ottla_admin::api::Revocation;
+use ottla_admin::api::table::REVOKE_USER;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::failure::{Failure, FailureKind};
@@ -262,8 +262,7 @@ async fn revoke(name: &str, dry_run: bool, node: &NodeArgs) -> Result<(), Failur
         let message = format!("the logins of {user} would end; nothing was changed");
         return ChangeReport::dry_run("revoke", user, message).print(node.output);
     }
-    let body = json_line(&Revocation { user: user.to_owned() })?;
-    let outcome: RevocationOutcome = admin.call(Method::POST, "/v1/revocation", body).await?;
+    let outcome = admin.ask(REVOKE_USER, &Revocation { user: user.to_owned() }).await?;
     if let Some(flaw) = user_flaw(user).filter(|_| !outcome.has_password) {
         return Err(Failure::of_usage(&format!("nobody is likely to be named {user:?}: {flaw}")));
     }

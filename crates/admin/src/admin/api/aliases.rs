@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::list::{ApiList, ListQuery};
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::topic_changes::refusal;
 use super::{ApiCall, ApiResult};
 

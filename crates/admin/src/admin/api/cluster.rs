@@ -14,14 +14,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::list::{ApiList, ListQuery};
-use super::table::{NoFields, integer};
+use super::operation::{NoFields, integer};
 use super::{ApiCall, ApiError, ApiResult};
 
-#[derive(Default, Deserialize, JsonSchema)]
+/// The depth of a diagnosis.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct FindingsQuery {
+pub struct FindingsQuery {
     /// Whether every node probes its object store first, which costs it four requests, and its advertised addresses.
-    probe: bool,
+    pub probe: bool,
 }
 
 /// The nodes of a cluster. Without a leader, only the controllers and the node that was asked.
@@ -74,11 +75,12 @@ pub struct ClientList {
     pub errors: Vec<String>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+/// One node.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct DiagnosticsQuery {
+pub struct DiagnosticsQuery {
     /// A node's address, from `/v1/nodes`.
-    address: String,
+    pub address: String,
 }
 
 /// An override of the log filter.

@@ -6,47 +6,50 @@ use ottla_client::cuts::{CutCreation, CutList, CutPage, CutRow, CutTopicRow};
 use ottla_model::cut::DescribedCut;
 use ottla_service::NewCut;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use super::table::{NoFields, integer};
+use super::operation::{NoFields, integer};
 use super::{ApiCall, ApiResult};
 use crate::limits::{CUT_PAGE_PARTITIONS, CUT_PAGE_TOPICS};
 
-#[derive(Deserialize, JsonSchema)]
+/// A new cut.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct CutRequest {
+pub struct CutRequest {
     /// The cut's name: letters, digits and `._:-`.
-    name: String,
+    pub name: String,
     /// Its topics. None: all.
     #[serde(default)]
-    topics: Vec<String>,
+    pub topics: Vec<String>,
     /// The milliseconds for which retention and key compaction leave these topics alone.
     #[serde(default, deserialize_with = "integer")]
-    hold_ms: Option<u64>,
+    pub hold_ms: Option<u64>,
     /// An earlier cut, whose records the hold leaves out.
-    hold_from: Option<String>,
+    pub hold_from: Option<String>,
     /// Whether an existing cut of this name is a success.
     #[serde(default)]
-    if_not_exists: bool,
+    pub if_not_exists: bool,
 }
 
-#[derive(Deserialize, JsonSchema)]
+/// One cut.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct CutName {
+pub struct CutName {
     /// The cut's name.
-    cut: String,
+    pub cut: String,
 }
 
-#[derive(Deserialize, JsonSchema)]
+/// A page of one cut.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct CutQuery {
+pub struct CutQuery {
     /// The cut's name.
-    cut: String,
+    pub cut: String,
     /// Only this topic or alias, under this name.
-    topic: Option<String>,
+    pub topic: Option<String>,
     /// The `next` of the page before.
     #[serde(default)]
-    after: String,
+    pub after: String,
 }
 
 pub(super) async fn list_cuts(call: &ApiCall, _: NoFields) -> ApiResult<CutList> {

@@ -12,11 +12,13 @@ use serde::Serialize;
 
 use crate::admin::HttpRefusal;
 
-pub(super) type ApiResult<T> = Result<T, ApiError>;
+/// The result of an operation.
+pub type ApiResult<T> = Result<T, ApiError>;
 
 /// The body of a response without success.
 #[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct ApiError {
+pub struct ApiError {
+    /// The status of the response.
     #[serde(skip)]
     pub status: StatusCode,
     /// The problem and the next step, for people.
@@ -27,6 +29,7 @@ pub(super) struct ApiError {
 }
 
 impl ApiError {
+    /// An error with this status.
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
         Self { status, message: message.into(), retry_after: None }
     }
@@ -40,6 +43,7 @@ impl ApiError {
         Self { retry_after: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, message) }
     }
 
+    /// The refusal of an input.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }

@@ -5,7 +5,7 @@ use ottla_service::{ConfigEdit, ConfigResource, EditKind, OtherConfigs, Resource
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiResult, only};
 
 const ALL_BROKERS: ConfigResource<'static> =

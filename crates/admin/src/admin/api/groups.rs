@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::list::{ApiList, ListQuery, PageLimit};
+use super::operation::NoFields;
 use super::streams_groups::{StreamsDetail, TaskDetail};
-use super::table::NoFields;
 use super::{ApiCall, ApiResult, only};
 
 /// The rows of a list that are read anew, those at once, and the time for all. The others stay as they were observed.

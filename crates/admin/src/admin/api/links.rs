@@ -14,7 +14,7 @@ use ottla_service::Caller;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult, NO_BROKER};
 
 #[derive(Serialize, JsonSchema)]
@@ -163,29 +163,5 @@ impl From<LinkError> for ApiError {
             LinkErrorKind::Service(kind) => Self::from(kind).status,
         };
         Self::new(status, error.message)
-    }
-}
-
-/// The reason why a body is invalid, without the value that serde quotes.
-pub(super) fn without_value(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    match text.rsplit_once(", expected ") {
-        Some((found, expected)) if found.starts_with("invalid ") => format!("expected {expected}"),
-        _ => text,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_invalid_definition_is_not_quoted() {
-        for client in [r#""pass=4711, expected x""#, r#"{"sasl.password": 4711}"#] {
-            let body = format!(r#"{{"name": "a", "settings": {{}}, "client": {client}}}"#);
-            let error = serde_json::from_str::<LinkCreation>(&body).err().unwrap();
-            let reason = without_value(&error);
-            assert!(reason.starts_with("expected a ") && !reason.contains("4711"), "{reason}");
-        }
     }
 }

@@ -2,13 +2,17 @@
 
 use std::borrow::Cow;
 
+use ottla_client::admin::NodeClient;
+use ottla_client::admin_operation::AdminOperation;
+use ottla_client::failure::Failure;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// A number from 1 to `MAX`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(try_from = "usize")]
-pub(super) struct UpTo<const MAX: usize, const DEFAULT: usize>(pub usize);
+pub struct UpTo<const MAX: usize, const DEFAULT: usize>(pub usize);
 
 impl<const MAX: usize, const DEFAULT: usize> Default for UpTo<MAX, DEFAULT> {
     fn default() -> Self {
@@ -37,11 +41,15 @@ impl<const MAX: usize, const DEFAULT: usize> JsonSchema for UpTo<MAX, DEFAULT> {
     }
 }
 
-pub(super) type PageLimit = UpTo<10_000, 100>;
+/// The most items of a page.
+pub type PageLimit = UpTo<PAGE_ITEMS_MAX, 100>;
 
-#[derive(Default, Deserialize, JsonSchema)]
+const PAGE_ITEMS_MAX: usize = 10_000;
+
+/// A search, and a page of its results.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct ListQuery {
+pub struct ListQuery {
     /// Only items with this text in a name, in any case.
     pub search: String,
     /// The number of items before the page.
@@ -61,7 +69,8 @@ pub struct ApiList<T> {
 }
 
 impl<T> ApiList<T> {
-    pub(super) fn page(all: impl Iterator<Item = T>, skip: usize, limit: PageLimit) -> Self {
+    /// One page of all items.
+    pub fn page(all: impl Iterator<Item = T>, skip: usize, limit: PageLimit) -> Self {
         let mut list = Self { items: Vec::new(), total: 0 };
         for item in all {
             if list.total >= skip && list.items.len() < limit.0 {
@@ -73,7 +82,29 @@ impl<T> ApiList<T> {
     }
 }
 
+/// Asks a node for all pages of a list.
+pub async fn all_pages<T: DeserializeOwned>(
+    node: &NodeClient,
+    operation: AdminOperation<ListQuery, ApiList<T>>,
+) -> Result<Vec<T>, Failure> {
+    let mut items = Vec::new();
+    loop {
+        let query = ListQuery { skip: items.len(), ..ListQuery::longest_page("") };
+        let page = node.ask(operation, &query).await?;
+        let is_last = page.items.len() < PAGE_ITEMS_MAX;
+        items.extend(page.items);
+        if is_last {
+            return Ok(items);
+        }
+    }
+}
+
 impl ListQuery {
+    /// The first page of a search, with as many items as a node sends.
+    pub fn longest_page(search: &str) -> Self {
+        Self { search: search.to_owned(), skip: 0, limit: UpTo(PAGE_ITEMS_MAX) }
+    }
+
     /// The page among the items that match. `names` are the searched texts of an item.
     pub fn page<T, const N: usize>(
         &self,

@@ -5,7 +5,7 @@ use ottla_sasl::{Authenticator, AuthorizationCode, LoginError, OidcClient, OidcL
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::{NoFields, OPEN_SESSION};
+use super::operation::{NoFields, OPEN_SESSION};
 use super::{ApiCall, ApiError, ApiResult};
 use crate::admin::LOG_TARGET;
 use crate::admin::sessions::token_of;

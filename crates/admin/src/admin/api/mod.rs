@@ -1,6 +1,6 @@
 //! The JSON API under `/v1`, for the console and for commands.
 //!
-//! An operation is a function from an input type to an output type, and a row in `table`. Dispatch, scope, rights and
+//! An operation is a function from an input type to an output type, and a row in [`table`], or in the table of a feature. Dispatch, scope, rights and
 //! the OpenAPI file all follow from that row. Names are in the query or the body, never in the path: a group may be
 //! called `..`. The exception is the name of a link, whose characters are all safe there.
 //!
@@ -19,6 +19,7 @@ mod login;
 mod namespaces;
 mod newest;
 mod openapi;
+mod operation;
 mod pipelines;
 mod position;
 mod produce;
@@ -32,7 +33,7 @@ mod security;
 mod security_changes;
 mod sources;
 mod streams_groups;
-mod table;
+pub mod table;
 mod tables;
 mod topic_changes;
 mod topics;
@@ -53,23 +54,34 @@ use ottla_registry::Registry;
 use ottla_service::{Caller, FairSemaphore, QuotaUse, Service};
 use tokio::time::timeout;
 
-use self::error::{ApiError, ApiResult};
-use self::table::{ApiOperation, ApiRight, OPERATIONS, OperationScope};
+use self::table::OPERATIONS;
 use super::connections::{AdminClient, ConnectionLife};
-use super::gate::{AdminRequest, AdminRight};
+use super::gate::AdminRequest;
 use super::user::AdminUser;
 use super::{COMMAND_HEADER, Shared, handlers};
 use crate::limits::{
-    BODY_BYTES_MAX, LINK_OPERATION_TIME_MAX, LINK_TURNS, LOGIN_TURNS, OPEN_BODY_BYTES_MAX,
+    BODY_BYTES_MAX, LINK_TURNS, LOGIN_TURNS, LONG_OPERATION_TIME_MAX, OPEN_BODY_BYTES_MAX,
     OPERATION_TIME_MAX, OPERATION_TURNS, QUOTA_WAIT_MAX,
 };
 
-pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList};
-pub use self::list::ApiList;
+pub use axum::http::StatusCode;
+pub use ottla_client::admin_operation::AdminOperation;
+
+pub use self::cluster::{
+    ClientList, DiagnosticsQuery, FindingsQuery, LogFilterChange, LogFilterOutcome, NodeList,
+};
+pub use self::cuts::{CutName, CutQuery, CutRequest};
+pub use self::error::{ApiError, ApiResult};
+pub use self::list::{ApiList, ListQuery, PageLimit, UpTo, all_pages};
 pub use self::openapi::openapi;
+pub use self::operation::{
+    ApiOperation, ApiRight, NoFields, OperationScope, PendingJson, decode, encode, integer,
+    schemas_of,
+};
 pub use self::security::{Revocation, RevocationOutcome};
 pub use self::sources::{SourceReport, SourceReportPage};
 pub use self::tables::{TablePhase, TableReport, TableSize};
+pub use super::gate::AdminRight;
 
 const NO_BROKER: &str =
     "no broker runs on this node, or it is still starting; use the admin port of a broker";
@@ -83,7 +95,7 @@ pub(super) struct ApiTurns {
     /// One batch is decompressed at a time.
     decoding: FairSemaphore,
     links: FairSemaphore,
-    /// The searches for instances of pipelines, which must not delay the lists.
+    /// The long operations, which must not delay the lists.
     scans: FairSemaphore,
 }
 
@@ -96,7 +108,7 @@ impl Default for ApiTurns {
 }
 
 /// One request, for its operation.
-struct ApiCall {
+pub struct ApiCall {
     shared: Shared,
     operation: &'static ApiOperation,
     /// The `{name}` of the path; empty without one.
@@ -131,7 +143,7 @@ pub(super) async fn serve(shared: Shared, request: Request) -> Response {
                     | ApiRight::Write
                     | ApiRight::Administer
                     | ApiRight::Operate(_)
-                    | ApiRight::Link(AdminRight::Alter(_))
+                    | ApiRight::Confidential(AdminRight::Alter(_), _)
             ) =>
         {
             let message = "timed out; the change may or may not be made, so check before you retry";
@@ -170,13 +182,8 @@ async fn run(
     }
     let entry = match operation.right {
         ApiRight::Session(_) => entry,
-        ApiRight::Link(_) => {
-            if call.name.is_empty() {
-                entry
-            } else {
-                entry.with("link", &call.name)
-            }
-        }
+        ApiRight::Confidential(..) if call.name.is_empty() => entry,
+        ApiRight::Confidential(_, key) => entry.with(key, &call.name),
         _ => entry.with("input", String::from_utf8_lossy(&input)),
     };
     let entry = match &call.entered {
@@ -208,7 +215,8 @@ impl ApiCall {
     /// Finds the user, and checks the operation's right.
     async fn admit(&mut self) -> ApiResult<AuditEntry> {
         use ApiRight::{
-            Administer, ByAcl, Change, Cluster, Link, Login, Open, Operate, Records, Session, Write,
+            Administer, ByAcl, Change, Cluster, Confidential, Login, Open, Operate, Records,
+            Search, Session, Write,
         };
         let (gate, right) = (&self.shared.gate, self.operation.right);
         match right {
@@ -223,7 +231,8 @@ impl ApiCall {
                 "console.enabled is false on this node"
             }
             // This port would bypass the logins of the Kafka listeners.
-            ByAcl | Records | Change | Write | Link(_) | Administer | Operate(_)
+            ByAcl | Search | Records | Change | Write | Confidential(..) | Administer
+            | Operate(_)
                 if security.is_audited && security.login.is_none() =>
             {
                 "this node has security, and its admin port has no logins; set admin.authentication"
@@ -236,7 +245,7 @@ impl ApiCall {
             {
                 "this request needs the header ottla-command, with any value"
             }
-            Cluster(right) | Link(right) => return self.grant(right),
+            Cluster(right) | Confidential(right, _) => return self.grant(right),
             Session(action) | Operate(action) => {
                 return Ok(gate.audit(self.request(), &self.user, action));
             }
@@ -294,7 +303,7 @@ impl ApiCall {
         let wanted = match self.operation.right {
             ApiRight::Records => QuotaUse::Read,
             ApiRight::Write => QuotaUse::Write,
-            ApiRight::ByAcl | ApiRight::Change => QuotaUse::Request,
+            ApiRight::ByAcl | ApiRight::Search | ApiRight::Change => QuotaUse::Request,
             _ => return operation.await,
         };
         // The operation reports a node without a broker.
@@ -312,7 +321,8 @@ impl ApiCall {
         Ok(output)
     }
 
-    fn key(&self) -> ClientKey {
+    /// The client, for turns that go round the users.
+    pub fn key(&self) -> ClientKey {
         ClientKey::of_peer(self.client.peer.address).with_principal(&self.user.principal)
     }
 
@@ -321,7 +331,7 @@ impl ApiCall {
     }
 
     /// The broker of this node, and the user as its caller in the request's namespace.
-    fn caller(&self) -> ApiResult<(Arc<Service>, Caller)> {
+    pub fn caller(&self) -> ApiResult<(Arc<Service>, Caller)> {
         let service = self.shared.sources.service.get().and_then(Weak::upgrade);
         let service = service.ok_or_else(|| NO_BROKER.to_owned())?;
         let address = SocketAddr::new(self.client.peer.address, 0);
@@ -352,18 +362,17 @@ impl ApiOperation {
                 | ApiRight::Administer
                 | ApiRight::Operate(_)
                 | ApiRight::Cluster(AdminRight::Alter(_))
-                | ApiRight::Link(AdminRight::Alter(_))
+                | ApiRight::Confidential(AdminRight::Alter(_), _)
         )
     }
 
     fn time_max(&self) -> Duration {
-        if self.is_long() { LINK_OPERATION_TIME_MAX } else { OPERATION_TIME_MAX }
+        if self.is_long() { LONG_OPERATION_TIME_MAX } else { OPERATION_TIME_MAX }
     }
 
     /// Whether it waits for a distant source, or reads or changes thousands of things.
     fn is_long(&self) -> bool {
-        matches!(self.right, ApiRight::Link(_) | ApiRight::Operate(_))
+        matches!(self.right, ApiRight::Confidential(..) | ApiRight::Operate(_) | ApiRight::Search)
             || self.line == "DELETE /v1/namespace"
-            || self.line.starts_with("GET /v1/pipeline-instance")
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::list::{ApiList, ListQuery};
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
 use crate::limits::{NAMESPACE_FIGURES_TIME_MAX, NAMESPACE_NAMES_MAX};
 

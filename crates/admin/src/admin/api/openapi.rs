@@ -5,7 +5,8 @@ use ottla_model::admin_port::NAMESPACE_HEADER;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
-use super::table::{ApiOperation, ApiRight, NoFields, OPERATIONS, OperationScope};
+use super::operation::{ApiOperation, ApiRight, NoFields, OperationScope};
+use super::table::OPERATIONS;
 use super::{ApiCall, ApiError, ApiResult, COMMAND_HEADER};
 
 pub(super) async fn get_openapi(_: &ApiCall, _: NoFields) -> ApiResult<Value> {

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::list::{ApiList, ListQuery, UpTo};
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
 
 #[derive(Deserialize, JsonSchema)]

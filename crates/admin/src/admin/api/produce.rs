@@ -15,7 +15,7 @@ use ottla_wire::fetched::FetchedRecord;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::integer;
+use super::operation::integer;
 use super::{ApiCall, ApiError, ApiResult, only};
 
 /// The wait for the record's commit, within the time of an operation.

@@ -10,8 +10,8 @@ use ottla_service::{ClientName, PartitionsOf, ServiceError, ServiceErrorKind as 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::operation::{NoFields, integer};
 use super::position::{SeekKind, offsets_by_time};
-use super::table::{NoFields, integer};
 use super::{ApiCall, ApiError, ApiResult};
 
 #[derive(Deserialize, JsonSchema)]

@@ -20,7 +20,7 @@ use ottla_service::{CredentialChange, QuotaAlteration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult, only};
 
 /// The longest password, which bounds the work of its hash.

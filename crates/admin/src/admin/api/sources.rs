@@ -10,7 +10,7 @@ use ottla_service::owned::{PIPELINE_KIND, STEP_HEAD_KEY, STEP_INPUT_KIND};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
 
 /// The first byte of an endpoint's head (`docs/formats/steps.md`).

@@ -1,129 +1,24 @@
-//! The table of all operations.
+//! The operations of the core. Each feature has a table of its own.
 
-use futures_util::future::BoxFuture;
-use ottla_http_server::SchemaMaker;
-use schemars::{JsonSchema, SchemaGenerator};
-use serde::de::{DeserializeOwned, Deserializer, Error as _};
-use serde::{Deserialize, Serialize};
-use serde_json::{Number, Value};
+use ottla_client::cuts::{CutCreation, CutList, CutPage};
+use ottla_monitor::health::Diagnosis;
+use ottla_monitor::inspection::NodeDiagnostics;
+use ottla_monitor::observer::{HistoryPoint, StorageFigures};
 
-use self::ApiRight::{
-    Administer, ByAcl, Change, Cluster, Link, Login, Open, Operate, Records, Session, User, Write,
+use super::ApiRight::{
+    Administer, ByAcl, Change, Cluster, Confidential, Login, Open, Operate, Records, Search,
+    Session, User, Write,
 };
-use self::OperationScope::{Namespace, Neutral, WholeCluster};
+use super::list::{ApiList, ListQuery};
+use super::operation::{NoFields, OPEN_SESSION};
 use super::{
-    ApiCall, ApiError, ApiResult, aliases, cluster, cuts, events, groups, links, login, namespaces,
-    openapi, pipelines, produce, records, reset, schemas, security, security_changes, sources,
-    tables, topic_changes, topics,
+    aliases, cluster, cuts, events, groups, links, login, namespaces, openapi, pipelines, produce,
+    records, reset, schemas, security, security_changes, sources, tables, topic_changes, topics,
 };
-use crate::admin::gate::AdminRight::{self, Alter, Describe};
+use crate::admin::gate::AdminRight::{Alter, Describe};
+use crate::api_operations;
 
-/// The part of a cluster that an operation shows or changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OperationScope {
-    /// None: it is the same for everybody.
-    Neutral,
-    /// The namespace of the user, or the one that an operator names in a header. The operation reaches data only
-    /// through the service layer, or by a name that it has from there.
-    Namespace,
-    /// The cluster itself. A namespace's user is refused.
-    WholeCluster,
-}
-
-/// The right that an operation needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ApiRight {
-    /// No credential.
-    Open,
-    /// The same, for a login. It has an entry in the audit log once its user is known.
-    Login,
-    /// Any user.
-    User,
-    /// The same, for a change of the user's session, with the name of its action in the audit log.
-    Session(&'static str),
-    /// A right on the cluster. In a namespace, the service layer checks it on that namespace's cluster resource.
-    Cluster(AdminRight),
-    /// The same, for an operation on links. It has more time, and its input is in no audit entry.
-    Link(AdminRight),
-    /// The service layer checks each resource.
-    ByAcl,
-    /// The same, for a read of records.
-    Records,
-    /// The same, for a change, which the service layer also audits.
-    Change,
-    /// The same, for a change that commands need also on a node without a console.
-    Administer,
-    /// The same, for a change of several steps. It has more time, and an entry in the audit log with this action.
-    Operate(&'static str),
-    /// The service layer checks a write of records.
-    Write,
-}
-
-/// The part of a path that stands for a name.
-const NAME: &str = "{name}";
-
-/// The action of a login at the console in the audit log.
-pub(super) const OPEN_SESSION: &str = "OpenSession";
-
-impl ApiRight {
-    /// Whether an operation with this right has an entry in the audit log.
-    pub const fn is_audited(self) -> bool {
-        matches!(
-            self,
-            Login
-                | Session(_)
-                | Cluster(Alter(_) | AdminRight::SuperUser(_))
-                | Link(Alter(_))
-                | Administer
-                | Operate(_)
-                | Change
-                | Write
-        )
-    }
-}
-
-type PendingJson<'a> = BoxFuture<'a, ApiResult<Vec<u8>>>;
-
-pub(super) struct ApiOperation {
-    /// Method and path.
-    pub line: &'static str,
-    pub id: &'static str,
-    pub description: &'static str,
-    pub scope: OperationScope,
-    pub right: ApiRight,
-    /// Decodes the query or the body, and encodes the result.
-    pub run: for<'a> fn(&'a ApiCall, &'a [u8]) -> PendingJson<'a>,
-    /// The schemas of the input and of the output.
-    pub schemas: fn() -> [SchemaMaker; 2],
-}
-
-/// No input, or no output.
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct NoFields {}
-
-macro_rules! operations {
-    ($($(#[doc = $doc:literal])+ $line:literal, $scope:ident, $right:expr => $module:ident::$handler:ident;)+) => {
-        pub(super) static OPERATIONS: &[ApiOperation] = &[$(ApiOperation {
-            line: $line,
-            id: stringify!($handler),
-            description: concat!($($doc),+),
-            scope: $scope,
-            right: $right,
-            run: |call, input| {
-                Box::pin(async move { encode(&$module::$handler(call, decode(call, input)?).await?) })
-            },
-            schemas: || schemas_of($module::$handler),
-        },)+];
-        $(const _: () = assert!(
-            $right.is_audited() || matches!($line.as_bytes(), [b'G', b'E', b'T', ..]),
-            "{}",
-            concat!($line, " changes something, and needs a right with an entry in the audit log"),
-        );)+
-    };
-}
-
-operations! {
+api_operations! {
     /// This description.
     "GET /v1/openapi.json", Neutral, Open => openapi::get_openapi;
     /// The ways to log in at this node.
@@ -139,19 +34,26 @@ operations! {
     /// Exchanges the code of such a login for a session of this node.
     "POST /v1/oidc", Neutral, Login => login::finish_oidc;
     /// The ranked findings of `ottla doctor`. Needs DESCRIBE on the cluster.
-    "GET /v1/findings", WholeCluster, Cluster(Describe) => cluster::get_findings;
+    "GET /v1/findings", WholeCluster, Cluster(Describe) => cluster::get_findings
+        as GET_FINDINGS: cluster::FindingsQuery => Diagnosis;
     /// All nodes, with their zones and their part in the quorum. Needs DESCRIBE on the cluster.
-    "GET /v1/nodes", WholeCluster, Cluster(Describe) => cluster::list_nodes;
+    "GET /v1/nodes", WholeCluster, Cluster(Describe) => cluster::list_nodes
+        as LIST_NODES: NoFields => cluster::NodeList;
     /// Throughput, latency and cost under the current leader. Needs DESCRIBE on the cluster.
-    "GET /v1/history", WholeCluster, Cluster(Describe) => cluster::get_history;
+    "GET /v1/history", WholeCluster, Cluster(Describe) => cluster::get_history
+        as GET_HISTORY: NoFields => ApiList<HistoryPoint>;
     /// Objects by level, the backlog of merges, and the cost. Needs DESCRIBE on the cluster.
-    "GET /v1/storage", WholeCluster, Cluster(Describe) => cluster::get_storage;
+    "GET /v1/storage", WholeCluster, Cluster(Describe) => cluster::get_storage
+        as GET_STORAGE: NoFields => StorageFigures;
     /// The connected clients of all brokers, the busiest first. Needs DESCRIBE on the cluster.
-    "GET /v1/clients", WholeCluster, Cluster(Describe) => cluster::list_clients;
+    "GET /v1/clients", WholeCluster, Cluster(Describe) => cluster::list_clients
+        as LIST_CLIENTS: ListQuery => cluster::ClientList;
     /// A node's settings, metrics and latest log lines. Needs ALTER on the cluster.
-    "GET /v1/diagnostics", WholeCluster, Cluster(Alter("ReadDiagnostics")) => cluster::get_diagnostics;
+    "GET /v1/diagnostics", WholeCluster, Cluster(Alter("ReadDiagnostics")) => cluster::get_diagnostics
+        as GET_DIAGNOSTICS: cluster::DiagnosticsQuery => NodeDiagnostics;
     /// Overrides the log filter of nodes for some time. Needs ALTER on the cluster.
-    "PUT /v1/log-filter", WholeCluster, Cluster(Alter("AlterLogFilter")) => cluster::set_log_filter;
+    "PUT /v1/log-filter", WholeCluster, Cluster(Alter("AlterLogFilter")) => cluster::set_log_filter
+        as SET_LOG_FILTER: cluster::LogFilterChange => cluster::LogFilterOutcome;
     /// The configs of this node's broker. Needs DESCRIBE_CONFIGS on the cluster.
     "GET /v1/broker-configs", WholeCluster, ByAcl => topics::get_broker_configs;
     /// Whether the cluster writes its changes to `__ottla_events`. Needs DESCRIBE_CONFIGS on the cluster.
@@ -207,13 +109,17 @@ operations! {
     /// Commits offsets of a group without members. Needs READ on the group and on the topics.
     "POST /v1/offset-reset", Namespace, Change => reset::apply_reset;
     /// The cuts, the oldest first. Needs DESCRIBE on the cluster.
-    "GET /v1/cuts", WholeCluster, ByAcl => cuts::list_cuts;
+    "GET /v1/cuts", WholeCluster, ByAcl => cuts::list_cuts
+        as LIST_CUTS: NoFields => CutList;
     /// A cut with the topics that the user may describe. Repeat it while `next` is set.
-    "GET /v1/cut", WholeCluster, ByAcl => cuts::get_cut;
+    "GET /v1/cut", WholeCluster, ByAcl => cuts::get_cut
+        as GET_CUT: cuts::CutQuery => CutPage;
     /// Names the records that are committed now, and returns once the archive has the cut. Needs ALTER on the cluster.
-    "POST /v1/cut", WholeCluster, Cluster(Alter("CreateCut")) => cuts::create_cut;
+    "POST /v1/cut", WholeCluster, Cluster(Alter("CreateCut")) => cuts::create_cut
+        as CREATE_CUT: cuts::CutRequest => CutCreation;
     /// Deletes a cut, and ends its hold. Needs ALTER on the cluster.
-    "DELETE /v1/cut", WholeCluster, Cluster(Alter("DeleteCut")) => cuts::delete_cut;
+    "DELETE /v1/cut", WholeCluster, Cluster(Alter("DeleteCut")) => cuts::delete_cut
+        as DELETE_CUT: cuts::CutName => NoFields;
     /// The users with a password. Needs DESCRIBE on the cluster.
     "GET /v1/users", Namespace, ByAcl => security::list_users;
     /// Creates a user with a password for both SCRAM mechanisms. Needs ALTER on the cluster.
@@ -223,7 +129,8 @@ operations! {
     /// Deletes the password of a user. Its ACLs and quotas stay. Needs ALTER on the cluster.
     "DELETE /v1/user", Namespace, Change => security_changes::delete_user;
     /// Ends the connections, sessions, delegation tokens and background work of a user. Needs ALTER on the cluster.
-    "POST /v1/revocation", Namespace, Cluster(Alter("RevokeUser")) => security::revoke_user;
+    "POST /v1/revocation", Namespace, Cluster(Alter("RevokeUser")) => security::revoke_user
+        as REVOKE_USER: security::Revocation => security::RevocationOutcome;
     /// The ACLs. Needs DESCRIBE on the cluster.
     "GET /v1/acls", Namespace, ByAcl => security::list_acls;
     /// Creates an ACL. Needs ALTER on the cluster.
@@ -255,9 +162,9 @@ operations! {
     /// Resumes a pipeline. Needs WRITE on its transactional id.
     "POST /v1/pipeline-resume", Namespace, Operate("ResumePipeline") => pipelines::resume_pipeline;
     /// Running, then failed, then completed instances. Repeat it while `next` is set. Needs READ on the pipeline's state and history topics.
-    "GET /v1/pipeline-instances", Namespace, ByAcl => pipelines::list_instances;
+    "GET /v1/pipeline-instances", Namespace, Search => pipelines::list_instances;
     /// An instance with its history. Needs READ on the pipeline's state and history topics.
-    "GET /v1/pipeline-instance", Namespace, ByAcl => pipelines::get_instance;
+    "GET /v1/pipeline-instance", Namespace, Search => pipelines::get_instance;
     /// Runs failed instances again. Repeat it while `next` is set. Needs WRITE on the pipeline's transactional id, and READ and WRITE on its state topic.
     "POST /v1/pipeline-retry", Namespace, Operate("RetryInstances") => pipelines::retry_instances;
     /// Forgets failed instances. Repeat it while `next` is set. Needs the rights of a retry.
@@ -269,93 +176,25 @@ operations! {
     /// Forgets its position or its steps, and ends its holds. Needs WRITE on that id, or ALTER on the cluster.
     "DELETE /v1/source", Namespace, Administer => sources::delete_source;
     /// The links, without a request to their sources. Needs DESCRIBE on the cluster.
-    "GET /v1/links", WholeCluster, Link(Describe) => links::list_links;
+    "GET /v1/links", WholeCluster, Confidential(Describe, "link") => links::list_links;
     /// Creates a link once its source has answered. A repetition changes nothing. Needs ALTER on the cluster.
-    "POST /v1/links", WholeCluster, Link(Alter("CreateLink")) => links::create_link;
+    "POST /v1/links", WholeCluster, Confidential(Alter("CreateLink"), "link") => links::create_link;
     /// The work that a link would do. It changes nothing. Needs ALTER on the cluster.
-    "POST /v1/link-plans", WholeCluster, Link(Alter("PlanLink")) => links::plan_link;
+    "POST /v1/link-plans", WholeCluster, Confidential(Alter("PlanLink"), "link") => links::plan_link;
     /// Whether a link exists with this definition. It changes nothing, and asks no source. Needs ALTER on the cluster.
-    "POST /v1/link-comparisons", WholeCluster, Link(Alter("CompareLink")) => links::compare_link;
+    "POST /v1/link-comparisons", WholeCluster, Confidential(Alter("CompareLink"), "link") => links::compare_link;
     /// A link with its topics and its present lag. Needs DESCRIBE on the cluster.
-    "GET /v1/links/{name}", WholeCluster, Link(Describe) => links::get_link;
+    "GET /v1/links/{name}", WholeCluster, Confidential(Describe, "link") => links::get_link;
     /// Deletes a link. Its mirrors stay read-only. Needs ALTER on the cluster.
-    "DELETE /v1/links/{name}", WholeCluster, Link(Alter("DeleteLink")) => links::delete_link;
+    "DELETE /v1/links/{name}", WholeCluster, Confidential(Alter("DeleteLink"), "link") => links::delete_link;
     /// Pauses a link. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/pause", WholeCluster, Link(Alter("PauseLink")) => links::pause_link;
+    "POST /v1/links/{name}/pause", WholeCluster, Confidential(Alter("PauseLink"), "link") => links::pause_link;
     /// Resumes a link. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/resume", WholeCluster, Link(Alter("ResumeLink")) => links::resume_link;
+    "POST /v1/links/{name}/resume", WholeCluster, Confidential(Alter("ResumeLink"), "link") => links::resume_link;
     /// One attempt to make mirrors writable without a loss. Repeat it while `waiting_for` is set. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/promote", WholeCluster, Link(Alter("PromoteLink")) => links::promote_link;
+    "POST /v1/links/{name}/promote", WholeCluster, Confidential(Alter("PromoteLink"), "link") => links::promote_link;
     /// Makes mirrors writable without a request to the source. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/failover", WholeCluster, Link(Alter("FailOverLink")) => links::fail_over_link;
+    "POST /v1/links/{name}/failover", WholeCluster, Confidential(Alter("FailOverLink"), "link") => links::fail_over_link;
     /// One step of the comparison of mirrors with their source. Repeat it while `next` is set. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/verify", WholeCluster, Link(Alter("VerifyLink")) => links::verify_link;
-}
-
-impl ApiOperation {
-    pub fn method(&self) -> &'static str {
-        self.line.split_once(' ').unwrap_or_default().0
-    }
-
-    pub fn path(&self) -> &'static str {
-        self.line.split_once(' ').unwrap_or_default().1
-    }
-
-    /// Whether the path has a name. Such an operation needs no body.
-    pub fn has_name(&self) -> bool {
-        self.line.contains(NAME)
-    }
-
-    /// The name in a request's path, which is empty for an operation without one. `None`: another path.
-    pub fn name_in<'a>(&self, path: &'a str) -> Option<&'a str> {
-        let Some((before, after)) = self.path().split_once(NAME) else {
-            return (self.path() == path).then_some("");
-        };
-        let name = path.strip_prefix(before)?.strip_suffix(after)?;
-        (!name.is_empty() && !name.contains('/')).then_some(name)
-    }
-
-    pub fn has_body(&self) -> bool {
-        matches!(self.method(), "POST" | "PUT")
-    }
-}
-
-fn decode<I: DeserializeOwned>(call: &ApiCall, input: &[u8]) -> ApiResult<I> {
-    if !call.operation.has_body() {
-        return serde_urlencoded::from_bytes(input)
-            .map_err(|error| ApiError::invalid(format!("invalid query: {error}")));
-    }
-    let input = if input.is_empty() && call.operation.has_name() { b"{}" } else { input };
-    // serde also reads a struct from an array.
-    if !input.trim_ascii_start().starts_with(b"{") {
-        return Err(ApiError::invalid("invalid body: expected a JSON object"));
-    }
-    serde_json::from_slice(input).map_err(|error| {
-        let reason = match call.operation.right {
-            Link(_) => links::without_value(&error),
-            _ => error.to_string(),
-        };
-        ApiError::invalid(format!("invalid body: {reason}"))
-    })
-}
-
-/// Reads an integer of a body, or its `Option`. `5.0` is an integer in JSON Schema, and not in serde.
-pub(super) fn integer<'a, D: Deserializer<'a>, T: DeserializeOwned>(
-    input: D,
-) -> Result<T, D::Error> {
-    /// Larger floats may have been rounded.
-    const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
-    let value = Value::from(Option::<Number>::deserialize(input)?);
-    let whole = value.as_f64().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
-    T::deserialize(whole.map_or(value, |whole| (whole as i64).into())).map_err(D::Error::custom)
-}
-
-fn encode(output: &impl Serialize) -> ApiResult<Vec<u8>> {
-    Ok(serde_json::to_vec(output).expect("every key of an output is a string"))
-}
-
-fn schemas_of<I: JsonSchema, O: JsonSchema>(
-    _handler: impl AsyncFn(&ApiCall, I) -> ApiResult<O>,
-) -> [SchemaMaker; 2] {
-    [I::json_schema, SchemaGenerator::subschema_for::<O>]
+    "POST /v1/links/{name}/verify", WholeCluster, Confidential(Alter("VerifyLink"), "link") => links::verify_link;
 }

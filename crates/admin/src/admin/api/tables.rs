@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::list::{ApiList, ListQuery};
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiResult};
 
 /// The state of a table.

@@ -15,7 +15,7 @@ use ottla_service::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::{NoFields, integer};
+use super::operation::{NoFields, integer};
 use super::{ApiCall, ApiError, ApiResult, only};
 
 #[derive(Deserialize, JsonSchema)]

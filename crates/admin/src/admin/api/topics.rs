@@ -16,7 +16,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::list::{ApiList, ListQuery, PageLimit};
-use super::table::NoFields;
+use super::operation::NoFields;
 use super::{ApiCall, ApiError, ApiResult};
 
 /// A query in which `tag` may be repeated.

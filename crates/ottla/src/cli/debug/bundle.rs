@@ -9,10 +9,11 @@ use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::{StreamExt as _, stream};
-use ottla_admin::NodeList;
+use ottla_admin::api::table::{GET_DIAGNOSTICS, LIST_NODES};
+use ottla_admin::api::{DiagnosticsQuery, NoFields};
 use ottla_client::admin::NodeClient;
+use ottla_client::admin_operation::API_PREFIX;
 use ottla_client::failure::Failure;
-use ottla_client::http::percent_encoded;
 use ottla_env::Clock;
 use ottla_model::TimestampMs;
 use ottla_monitor::inspection::NodeDiagnostics;
@@ -76,9 +77,9 @@ pub async fn write_bundle(BundleArgs { archive, node }: &BundleArgs) -> Result<(
 
 async fn collect(admin: &NodeClient) -> Result<BundleParts, Failure> {
     let reports = stream::iter(REPORTS)
-        .map(async |report| admin.get::<Value>(&format!("/v1/{report}")).await);
+        .map(async |report| admin.get::<Value>(&format!("{API_PREFIX}{report}")).await);
     let (nodes, diagnosis, reports) = tokio::join!(
-        Box::pin(admin.get::<NodeList>("/v1/nodes")),
+        Box::pin(admin.ask(LIST_NODES, &NoFields {})),
         Box::pin(doctor::diagnose(admin)),
         reports.buffered(REQUESTS_MAX).collect::<Vec<_>>()
     );
@@ -92,12 +93,10 @@ async fn collect(admin: &NodeClient) -> Result<BundleParts, Failure> {
         let name = path.split_once('?').map_or(path, |(name, _)| name);
         parts.add(&format!("{name}.json"), report.and_then(|report| json_text(&report)));
     }
-    let paths = nodes
-        .items
-        .iter()
-        .map(|node| format!("/v1/diagnostics?address={}", percent_encoded(&node.address)));
-    let answers =
-        stream::iter(paths).map(async |path| admin.get(&path).await).buffered(REQUESTS_MAX);
+    let queries = nodes.items.iter().map(|node| DiagnosticsQuery { address: node.address.clone() });
+    let answers = stream::iter(queries)
+        .map(async |query| admin.ask_as(GET_DIAGNOSTICS, None, &query).await)
+        .buffered(REQUESTS_MAX);
     for (at, (node, answer)) in
         nodes.items.iter().zip(answers.collect::<Vec<_>>().await).enumerate()
     {

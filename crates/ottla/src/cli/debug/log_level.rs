@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use hyper::Method;
-use ottla_admin::{LogFilterChange, LogFilterOutcome, NodeList};
+use ottla_admin::api::table::{LIST_NODES, SET_LOG_FILTER};
+use ottla_admin::api::{LogFilterChange, NoFields};
 use ottla_client::failure::{Failure, FailureKind};
 use serde::Serialize;
 
 use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::output::{OutputFormat, json_line, print_json, print_rows};
+use crate::output::{OutputFormat, print_json, print_rows};
 
 /// The levels, and the nodes that get them.
 #[derive(Debug, Args)]
@@ -43,10 +43,8 @@ pub async fn run_log_level(
     let (admin, mut errors) = match filter.clone().or(reset.then(String::new)) {
         Some(filter) => {
             let (admin, _) = node.address.announced_admin().await?;
-            let change =
-                json_line(&LogFilterChange { filter, seconds: time.as_secs(), node: *only })?;
-            let outcome: LogFilterOutcome =
-                admin.call(Method::PUT, "/v1/log-filter", change).await?;
+            let change = LogFilterChange { filter, seconds: time.as_secs(), node: *only };
+            let outcome = admin.ask(SET_LOG_FILTER, &change).await?;
             if outcome.nodes.is_empty() {
                 return Err(Failure::of_lines(&outcome.errors));
             }
@@ -54,7 +52,7 @@ pub async fn run_log_level(
         }
         None => (node.address.admin().await?, Vec::new()),
     };
-    let mut nodes = admin.get::<NodeList>("/v1/nodes").await?.items;
+    let mut nodes = admin.ask(LIST_NODES, &NoFields {}).await?.items;
     nodes.retain(|one| only.is_none() || one.node == *only);
     if nodes.is_empty() {
         return Err(Failure::new("no node has this id; see `ottla cluster status`")

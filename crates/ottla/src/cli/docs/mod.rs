@@ -33,7 +33,10 @@ fn pages(root: Command) -> Vec<(&'static str, String)> {
         ("cli.md", cli_page(root)),
     ]
     .map(|(name, page)| (name, with_notice(&page)));
-    pages.into_iter().chain([("openapi.json", format!("{:#}\n", ottla_admin::openapi()))]).collect()
+    pages
+        .into_iter()
+        .chain([("openapi.json", format!("{:#}\n", ottla_admin::api::openapi()))])
+        .collect()
 }
 
 /// Adds the origin of a page below its heading.
