@@ -21,6 +21,8 @@ while IFS= read -r -d '' file; do
     *.rb) ruby+=("./$file") ;;
     # tsconfig.bindings.json includes them.
     bindings/node/*.ts) ;;
+    # types.sh includes it.
+    crates/admin/console/*.d.ts) ;;
     *.ts | *.cpp) unsupported+=("$file") ;;
   esac
 done < <(git ls-files -z --cached --others --exclude-standard)

@@ -2,16 +2,15 @@
 
 import { forgetSession, get, request } from './api.js'
 import { fill, h, message } from './dom.js'
+import { clusterPages, namespacePages } from './features.js'
 import { sentence } from './format.js'
 import { brand, finishOidc, loginPage } from './login.js'
 import { aliases } from './pages/aliases.js'
 import { brokers } from './pages/brokers.js'
 import { clients } from './pages/clients.js'
 import { groups } from './pages/groups.js'
-import { links } from './pages/links.js'
 import { namespaces } from './pages/namespaces.js'
 import { overview } from './pages/overview.js'
-import { pipelines } from './pages/pipelines.js'
 import { records } from './pages/records.js'
 import { schemas } from './pages/schemas.js'
 import { security } from './pages/security.js'
@@ -19,8 +18,8 @@ import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 import { enteredNamespace, isInside, switchNamespace } from './scope.js'
 
-const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, pipelines, links, clients, brokers, storage, security, namespaces }))
-const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, pipelines, security, namespaces }))
+const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, ...clusterPages, clients, brokers, storage, security, namespaces }))
+const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, ...namespacePages, security, namespaces }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]

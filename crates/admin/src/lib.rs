@@ -6,9 +6,12 @@
 //! # Absent knowledge
 //!
 //! This crate knows no settings and does not start a node. The node passes in open sockets, its
-//! [`AdminSecurity`], its [`Phase`] and a `ClusterReporter`.
+//! [`AdminSecurity`], its [`Phase`], a `ClusterReporter`, and an [`AdminFeature`] for each feature.
 
 mod admin;
 pub mod limits;
 
-pub use admin::{Admin, AdminLogin, AdminSecurity, Phase, api};
+pub use admin::{
+    Admin, AdminFeature, AdminLogin, AdminSecurity, ConsoleEntry, ConsoleFile, ConsolePlace, Phase,
+    api,
+};

@@ -39,9 +39,6 @@ pub const OPERATION_TIME_MAX: Duration = Duration::from_secs(9);
 /// and so have the changes of pipelines and the searches for their instances.
 pub const LONG_OPERATION_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// Concurrent operations on links that ask a source. A step of a verification holds some tens of MiB.
-pub const LINK_TURNS: usize = 8;
-
 /// Concurrent operations that list topics, groups or clients, or read records. Findings need no turn.
 pub const OPERATION_TURNS: usize = 4;
 

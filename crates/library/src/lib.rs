@@ -24,6 +24,7 @@ mod cuts;
 mod embedded;
 mod error;
 mod faults;
+pub mod features;
 mod handle;
 mod instance;
 mod limits;

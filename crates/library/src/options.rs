@@ -151,7 +151,7 @@ impl Options {
             };
             Error::invalid(settings.keys().rev().fold(errors.to_string(), rename))
         })?;
-        let checked = CheckedSettings::new(&mut loaded, None);
+        let checked = CheckedSettings::new(&mut loaded, None, crate::features::FEATURES);
         let mut options = checked.map_err(|error| Error::of(ErrorKind::Invalid, &error))?.options;
         if !options.controller.bucket_only {
             return Err(Error::invalid("the library needs controller.bucket_only: unset it"));

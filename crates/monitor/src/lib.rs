@@ -7,6 +7,7 @@
 //! | [`activity`] | one node's traffic, for the observer |
 //! | [`client_failure`] | an error that a client keeps getting, and its remedy |
 //! | [`inspection`] | requests that a node relays to other nodes and to the observer |
+//! | [`metric_record`] | a series as a node reports it for `__ottla_metrics` |
 //! | [`push`] | OTLP and StatsD |
 //! | `cluster_report`, `controller_roll`, [`prices`] | the members of a cluster; list prices |
 //!
@@ -20,6 +21,7 @@ mod controller_roll;
 pub mod health;
 pub mod inspection;
 pub mod limits;
+pub mod metric_record;
 pub mod observer;
 pub mod prices;
 pub mod push;

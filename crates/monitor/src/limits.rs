@@ -53,12 +53,6 @@ pub const NOTABLE_FAILURES_MAX: usize = 200;
 /// The observer's findings with one id, the worst first.
 pub const FINDINGS_PER_ID_MAX: usize = 20;
 
-/// The time for which a link may be without a broker. A lease of a minute ends first, and a busy broker asks later.
-pub const LINK_UNASSIGNED_MAX: Duration = Duration::from_secs(90);
-
-/// The lag from which a link is behind. One that keeps up has a few seconds.
-pub const LINK_LAG_MAX: Duration = Duration::from_secs(300);
-
 /// The lines of evidence in one finding.
 pub const EVIDENCE_MAX: usize = 5;
 
@@ -77,14 +71,8 @@ pub const OTLP_REASON_BYTES_MAX: usize = 16 << 10;
 /// A StatsD datagram that an Ethernet frame holds.
 pub const DATAGRAM_BYTES_MAX: usize = 1_432;
 
-/// A table is behind when a record has waited so much longer than `ottla.iceberg.lag.ms`.
-pub const TABLE_LAG_GRACE: Duration = Duration::from_secs(300);
-
 /// A tag with a longer value has no series: a client chooses it, and every series repeats it.
 pub const TAG_LABEL_BYTES_MAX: usize = 512;
 
 /// A namespace other than `default` has at most one in so many of the tags with series.
 pub const TAG_SERIES_SHARE: usize = 4;
-
-/// The time for which the loss of a pipeline's unread records is reported. It outlasts a night.
-pub const PIPELINE_LOSS_REPORTED: Duration = Duration::from_secs(24 * 3_600);

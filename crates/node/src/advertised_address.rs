@@ -126,7 +126,8 @@ mod tests {
         let settings = settings.split_whitespace().chain(["OBJECT_STORE__URL=s3://records"]);
         let sources =
             Sources { environment: settings.map(variable).collect(), ..Sources::default() };
-        unusable_addresses(&NodeOptions::new(&sources.load().unwrap().config).unwrap()).join("\n")
+        unusable_addresses(&NodeOptions::new(&sources.load().unwrap().config, &[]).unwrap())
+            .join("\n")
     }
 
     #[test]

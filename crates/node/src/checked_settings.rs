@@ -9,6 +9,7 @@ use ottla_config::{ByteSize, Config, LoadedConfig, Role, is_secure_scheme};
 use ottla_object_io::StoreUrl;
 
 use crate::advertised_address::unusable_addresses;
+use crate::feature::FeatureMaker;
 use crate::listener_security::certificate_warnings;
 use crate::memory::{MachineMemory, MemoryPlan};
 use crate::options::NodeOptions;
@@ -44,10 +45,11 @@ impl CheckedSettings {
     pub fn new(
         settings: &mut LoadedConfig,
         machine: Option<MachineMemory>,
+        features: &[FeatureMaker],
     ) -> Result<Self, OptionsError> {
         let memory = fit_to_memory(settings, machine);
         let config = &settings.config;
-        let mut options = NodeOptions::new(config)?;
+        let mut options = NodeOptions::new(config, features)?;
         options.broker.edge.memory = memory.as_ref().map(|plan| plan.scale).unwrap_or_default();
         options.bounds.state_bytes_max =
             memory.as_ref().map_or(u64::MAX, MemoryPlan::state_bytes_max);
@@ -205,7 +207,7 @@ mod tests {
             variables.map(|(name, value)| (format!("OTTLA__{name}").into(), value.into()));
         let sources = Sources { environment: environment.collect(), ..Sources::default() };
         let machine = MachineMemory { bytes: 2 << 30, is_cgroup: true };
-        CheckedSettings::new(&mut sources.load().unwrap(), Some(machine))
+        CheckedSettings::new(&mut sources.load().unwrap(), Some(machine), &[])
     }
 
     #[test]

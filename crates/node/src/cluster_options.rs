@@ -211,7 +211,7 @@ mod tests {
     fn options(flags: &[(&'static str, &str)]) -> Result<ClusterOptions, OptionsError> {
         let flags = flags.iter().map(|(flag, value)| (*flag, (*value).to_owned())).collect();
         let config = Sources { flags, ..Sources::default() }.load().unwrap().config;
-        Ok(NodeOptions::new(&config)?.cluster)
+        Ok(NodeOptions::new(&config, &[])?.cluster)
     }
 
     #[track_caller]

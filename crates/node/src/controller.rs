@@ -163,7 +163,7 @@ pub fn archive_options(
     has_archive(context.options).then(|| ArchiveOptions {
         store: Arc::clone(store),
         interval: context.options.controller.archive_interval,
-        kept: context.options.condemned_delay,
+        kept: context.options.jobs.condemned_delay,
         tail_pieces_max: context.options.bounds.archive_tail_pieces_max,
         random: context.random.clone(),
     })
@@ -199,7 +199,7 @@ pub fn controller_settings(options: &NodeOptions) -> ControllerOptions {
     controller.state_bytes_max = options.bounds.state_bytes_max;
     controller.offsets_retention = options.offsets_retention;
     controller.condemned_delay =
-        CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };
+        CondemnedDelay { time: options.jobs.condemned_delay, after_archive: has_archive(options) };
     controller.feature_level_max = options.cluster.feature_level_max;
     controller.log.segment_bytes = options.controller.log_file_size.0;
     controller.snapshot_entries = u64::from(options.controller.snapshot_entries);

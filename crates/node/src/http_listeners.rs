@@ -6,7 +6,6 @@
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{join_all, select_all};
@@ -15,46 +14,12 @@ use ottla_config::{Config, Role};
 use ottla_env::net::Bound;
 use ottla_http_server::limits::CONNECTIONS;
 use ottla_http_server::{HttpApi, HttpMemory, HttpServer, HttpServerParts};
-use ottla_object_io::{S3Options, Store};
-use ottla_registry::Registry;
-#[cfg(feature = "rest")]
-use ottla_rest::RestState;
 
+use crate::feature::{HttpApiKind, HttpSources, ListenerTasks, NodeFeatures};
 use crate::limits::HTTP_FILES_SHARE;
 use crate::options::NodeOptions;
 use crate::security::NodeSecurity;
 use crate::start_error::NodeStartError;
-
-/// An HTTP API for applications.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HttpApiKind {
-    /// The schema registry.
-    Registry,
-    /// The REST API.
-    Rest,
-    /// The Iceberg catalog.
-    Iceberg,
-}
-
-impl HttpApiKind {
-    /// The section of its settings.
-    pub const fn section(self) -> &'static str {
-        match self {
-            Self::Registry => "registry",
-            Self::Rest => "rest",
-            Self::Iceberg => "iceberg",
-        }
-    }
-
-    /// Its name in messages.
-    pub const fn title(self) -> &'static str {
-        match self {
-            Self::Registry => "the schema registry",
-            Self::Rest => "the REST API",
-            Self::Iceberg => "the Iceberg catalog",
-        }
-    }
-}
 
 /// The settings of one listener.
 #[derive(Clone, Copy, Debug)]
@@ -101,15 +66,6 @@ impl HttpListenerOptions {
     }
 }
 
-/// The parts that the APIs serve.
-#[derive(Clone, Copy)]
-#[cfg_attr(not(feature = "iceberg"), allow(dead_code, reason = "only the catalog reads the store"))]
-pub(crate) struct HttpSources<'a> {
-    pub registry: &'a Registry,
-    pub store: &'a Arc<dyn Store>,
-    pub s3: &'a S3Options,
-}
-
 struct ReservedPort {
     options: HttpListenerOptions,
     socket: Bound,
@@ -125,9 +81,7 @@ struct RunningApi {
 pub(crate) struct HttpListeners {
     reserved: Vec<ReservedPort>,
     running: Vec<RunningApi>,
-    /// The consumer instances and other state behind the REST API.
-    #[cfg(feature = "rest")]
-    rest: Option<RestState>,
+    tasks: Vec<Box<dyn ListenerTasks>>,
     /// The limit of each listener.
     connections_max: usize,
 }
@@ -158,6 +112,7 @@ impl HttpListeners {
     pub fn start(
         &mut self,
         sources: HttpSources<'_>,
+        features: &NodeFeatures,
         security: &NodeSecurity,
     ) -> Result<(), NodeStartError> {
         if self.reserved.is_empty() {
@@ -174,7 +129,8 @@ impl HttpListeners {
                 memory: memory.clone(),
                 connections_max: self.connections_max,
             };
-            let started = HttpServer::start(listener, self.routes(options, sources)?, parts);
+            let started =
+                HttpServer::start(listener, self.routes(options, sources, features)?, parts);
             let Some(server) = options.excuse(started)? else { continue };
             let connections_max = self.connections_max;
             tracing::info!(address = %server.address(), connections_max, "{} listens", api.title());
@@ -187,29 +143,21 @@ impl HttpListeners {
         &mut self,
         options: HttpListenerOptions,
         sources: HttpSources<'_>,
+        features: &NodeFeatures,
     ) -> Result<HttpApi, NodeStartError> {
-        let registry = sources.registry;
-        match options.api {
-            HttpApiKind::Registry => Ok(ottla_registry::http_api(registry.clone())),
-            #[cfg(feature = "rest")]
-            HttpApiKind::Rest => {
-                let rest = RestState::start(registry.service().clone(), registry.clone());
-                Ok(ottla_rest::http_api(self.rest.insert(rest).clone()))
-            }
-            #[cfg(feature = "iceberg")]
-            HttpApiKind::Iceberg => Ok(ottla_tables::http_api(ottla_tables::CatalogParts {
-                service: registry.service().clone(),
-                store: Arc::clone(sources.store),
-                s3: sources.s3.clone(),
-            })),
-            #[cfg(not(all(feature = "rest", feature = "iceberg")))]
-            api => {
-                let text =
-                    format!("this build lacks the feature `{}` of the crate ottla", api.section());
-                let source = io::Error::other(text);
-                Err(NodeStartError::HttpListen { api, address: options.listen, source })
-            }
+        let api = options.api;
+        if api == HttpApiKind::Registry {
+            return Ok(ottla_registry::http_api(sources.registry.clone()));
         }
+        let Some(listener) = features.iter().find_map(|feature| feature.listener(api, sources))
+        else {
+            let text =
+                format!("this build lacks the feature `{}` of the crate ottla", api.section());
+            let source = io::Error::other(text);
+            return Err(NodeStartError::HttpListen { api, address: options.listen, source });
+        };
+        self.tasks.extend(listener.tasks);
+        Ok(listener.api)
     }
 
     /// The address of a listener, from the reservation of its port on.
@@ -227,17 +175,15 @@ impl HttpListeners {
             return pending().await;
         }
         let failures = self.running.iter().map(|running| running.server.failed().boxed());
-        #[cfg(feature = "rest")]
-        let failures = failures.chain(self.rest.iter().map(|rest| rest.failed().boxed()));
+        let failures = failures.chain(self.tasks.iter().map(|tasks| tasks.failed()));
         select_all(failures.collect::<Vec<_>>()).await.0
     }
 
     /// Finishes the requests in flight, and closes the ports.
     pub async fn stop(self) {
         join_all(self.running.into_iter().map(|running| running.server.stop())).await;
-        #[cfg(feature = "rest")]
-        if let Some(rest) = self.rest {
-            rest.stop().await;
+        for tasks in self.tasks {
+            tasks.stop().await;
         }
     }
 }

@@ -1,20 +1,21 @@
-//! The background jobs of a compactor, and the links of a broker.
+//! The background jobs of a compactor, and the stored jobs of features.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::select_all;
 use ottla_broker::{Broker, BrokerStartError};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
-use ottla_env::{Clock, StoppableTask, compiled_once};
+use ottla_env::{StoppableTask, compiled_once};
 use ottla_jobs::{JobHost, JobKind};
-use ottla_links::{LinkSecret, link_job};
 use ottla_model::{BrokerProfile, JobId};
 use ottla_object_io::Store;
-use ottla_service::{JobSession, Service};
+use ottla_service::JobSession;
 use ottla_storage::merge::{MergeOptions, MergeParts, merge_job, move_job};
 use ottla_storage::sweep::{SweepOptions, SweepParts, sweep_job};
 
+use crate::feature::JobSurroundings;
 use crate::node::if_some;
 use crate::node_end::NodeEnd;
 use crate::node_rpc::NodeRpc;
@@ -28,52 +29,8 @@ pub struct JobOptions {
     pub merge: MergeOptions,
     /// The sweep.
     pub sweep: SweepOptions,
-    /// The kinds of stored jobs that the node runs. Without any, it does not look for such jobs.
-    pub stored_kinds: Vec<StoredKind>,
-    /// Encrypts the credentials of links.
-    pub link_secret: LinkSecret,
-    /// The Iceberg tables.
-    #[cfg(feature = "iceberg")]
-    pub tables: crate::TableOptions,
-}
-
-/// Makes a kind of stored jobs; `None` when the node lacks a part that the kind needs.
-pub type StoredKind = fn(&JobSurroundings) -> Option<JobKind>;
-
-/// The parts of a node that stored jobs work with.
-#[derive(Clone)]
-pub struct JobSurroundings {
-    /// The object store.
-    pub store: Arc<dyn Store>,
-    /// The operations of the node's broker; `None` without that role.
-    pub service: Option<Weak<Service>>,
-    /// The parts that write merged objects.
-    pub merge: MergeParts,
-    /// Decrypts the credentials of links.
-    pub link_secret: LinkSecret,
-    /// The control plane.
-    pub control: Arc<dyn ControlPlane>,
-    /// The wall clock.
-    pub clock: Clock,
-    /// `None` without the role of a compactor.
-    #[cfg(feature = "iceberg")]
-    pub tables: Option<crate::TableOptions>,
-}
-
-/// The job of links, which every broker runs.
-pub fn link_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
-    let JobSurroundings { service, merge, link_secret, .. } = surroundings.clone();
-    Some(link_job(service?, merge, link_secret))
-}
-
-/// The job that adds partitions, which every broker runs while a topic asks for it.
-pub fn growth_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
-    Some(ottla_growth::growth_job(surroundings.service.clone()?))
-}
-
-/// The job of pipelines, which every broker runs.
-pub fn pipeline_kind(surroundings: &JobSurroundings) -> Option<JobKind> {
-    Some(ottla_pipelines::pipeline_job(surroundings.service.clone()?))
+    /// The time that the control plane keeps an object without a reference.
+    pub condemned_delay: Duration,
 }
 
 /// The running jobs.
@@ -116,20 +73,20 @@ impl NodeJobs {
             ]);
         }
         let surroundings = JobSurroundings {
-            store,
             service: broker.map(|broker| broker.weak_service()),
+            is_compactor,
             merge,
-            link_secret: options.jobs.link_secret.clone(),
             control: Arc::clone(&control),
             clock: context.clock.clone(),
-            #[cfg(feature = "iceberg")]
-            tables: is_compactor.then(|| options.jobs.tables.clone()),
         };
-        let kinds: Vec<JobKind> =
-            options.jobs.stored_kinds.iter().filter_map(|kind| kind(&surroundings)).collect();
-        #[cfg(feature = "iceberg")]
-        if kinds.iter().any(|kind| kind.name() == ottla_control_api::TABLE_JOB_KIND) {
-            tasks.push(ottla_tables::start_scheduler(Arc::clone(&control)));
+        let only_kinds = options.features.only_job_kinds.as_ref();
+        let is_wanted = |kind: &JobKind| only_kinds.is_none_or(|only| only.contains(&kind.name()));
+        let mut kinds = Vec::new();
+        for feature in options.features.iter() {
+            if let Some(kind) = feature.job(&surroundings).filter(is_wanted) {
+                kinds.push(kind);
+                tasks.extend(feature.start_scheduler(&surroundings));
+            }
         }
         if !kinds.is_empty() {
             tasks.push(host.start_stored(control, kinds));

@@ -19,6 +19,8 @@
 //!
 //! A node with only a bucket takes that over in place of steps 2 to 6 (`bucket_only`).
 //!
+//! Each [`Feature`] can add to steps 1, 7 and 8.
+//!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
 //!
 //! Settings always give a node its listeners. A program that embeds one can remove each from its [`NodeOptions`], and
@@ -40,6 +42,7 @@ mod checked_settings;
 mod cluster_options;
 mod controller;
 mod environment;
+mod feature;
 mod fence_check;
 mod find_cluster;
 mod health;
@@ -65,8 +68,6 @@ mod security;
 mod start_context;
 mod start_error;
 
-#[cfg(feature = "iceberg")]
-mod tables;
 #[cfg(test)]
 mod tests;
 mod time_text;
@@ -78,9 +79,13 @@ pub use checked_settings::{CheckedSettings, fit_to_memory};
 pub use cluster_options::ClusterOptions;
 pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
+pub use feature::{
+    Feature, FeatureListener, FeatureMaker, HttpApiKind, HttpSources, JobSurroundings,
+    ListenerTasks, NodeFeatures,
+};
 pub use fence_check::require_fence;
-pub use http_listeners::{HttpApiKind, HttpListenerOptions};
-pub use jobs::{JobOptions, JobSurroundings, StoredKind, growth_kind, link_kind, pipeline_kind};
+pub use http_listeners::HttpListenerOptions;
+pub use jobs::JobOptions;
 pub use limits::DRAIN_MAX;
 pub use memory::{MachineMemory, MemoryPlan};
 pub use node::Node;
@@ -94,7 +99,5 @@ pub use ottla_control_plane::controller::{
 pub use security::{SecurityOptions, node_transport};
 pub use start_error::NodeStartError;
 
-#[cfg(feature = "iceberg")]
-pub use tables::{TableOptions, table_kind};
 pub use time_text::{parse_time, utc};
 pub use unfinished_copy::{UnfinishedCopy, UnfinishedCopyError};

@@ -10,7 +10,7 @@ use ottla_monitor::push::{OtlpReceiver, PushReceiver, StatsdReceiver};
 use crate::http_listeners::HttpListenerOptions;
 use crate::options_error::{OptionsError, require};
 
-/// The shortest interval of the canary and of `__ottla_metrics`. Each round writes an object.
+/// The shortest interval of the canary. Each round writes an object.
 const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 /// See the module.
@@ -22,7 +22,6 @@ pub struct OperatorOptions {
     pub http: Vec<HttpListenerOptions>,
     pub(crate) observer: ObserverOptions,
     pub(crate) canary_interval: Option<Duration>,
-    pub(crate) metrics_topic_interval: Option<Duration>,
     pub(crate) receivers: Vec<PushReceiver>,
     pub(crate) push_interval: Duration,
     /// All settings, for debug bundles.
@@ -38,12 +37,6 @@ impl OperatorOptions {
         require!(
             canary_interval.is_none_or(|interval| interval >= WRITE_INTERVAL_MIN),
             "monitoring.canary_interval: use at least 500ms, or 0s for no canary"
-        );
-        let metrics_topic_interval =
-            Some(section.metrics_topic_interval).filter(|interval| !interval.is_zero());
-        require!(
-            metrics_topic_interval.is_none_or(|interval| interval >= WRITE_INTERVAL_MIN),
-            "monitoring.metrics_topic_interval: use at least 500ms, or 0s for no topic"
         );
         let headers = section.otlp_headers.as_ref().map_or("", Secret::reveal);
         let otlp =
@@ -66,7 +59,6 @@ impl OperatorOptions {
                 partitions_max: section.partitions_max as usize,
             },
             canary_interval,
-            metrics_topic_interval,
             receivers: otlp.into_iter().chain(statsd.map(PushReceiver::Statsd)).collect(),
             push_interval: section.push_interval,
             settings: config.to_shareable_toml(),

@@ -7,7 +7,6 @@ use ottla_config::Config;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_format::limits::AZ_BYTES_MAX;
 use ottla_groups::{ConsumerGroupOptions, GroupOptions};
-use ottla_links::LinkSecret;
 use ottla_model::{AppliedIndex, Az};
 use ottla_object_io::{
     Encryption, S3Credentials, S3Options, Store, StoreOptions, StoreUrl, check_endpoint,
@@ -19,7 +18,8 @@ use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;
 
 use crate::cluster_options::ClusterOptions;
-use crate::jobs::{JobOptions, growth_kind, link_kind};
+use crate::feature::{FeatureMaker, NodeFeatures};
+use crate::jobs::JobOptions;
 use crate::listener_options::listeners;
 use crate::operator_options::OperatorOptions;
 use crate::options_error::{OptionsError, require};
@@ -49,14 +49,14 @@ pub struct NodeOptions {
     pub cache_bytes: usize,
     /// The jobs of a compactor.
     pub jobs: JobOptions,
+    /// Its features.
+    pub features: NodeFeatures,
     /// The control plane's files.
     pub controller: ottla_config::Controller,
     /// The bounds of a controller that are no settings.
     pub bounds: ControllerBounds,
     /// The time that the control plane keeps the offsets of a group without members.
     pub offsets_retention: Duration,
-    /// The time that the control plane keeps an object without a reference.
-    pub condemned_delay: Duration,
     /// The broker. Without listeners it opens no socket, and Kafka clients do not see it.
     pub broker: BrokerOptions,
     /// TLS, authentication and authorization, of all ports.
@@ -104,7 +104,7 @@ impl NodeOptions {
     ///
     /// # Errors
     /// When a setting is invalid, or contradicts another one.
-    pub fn new(config: &Config) -> Result<Self, OptionsError> {
+    pub fn new(config: &Config, features: &[FeatureMaker]) -> Result<Self, OptionsError> {
         crate::bucket_only::check_settings(config)?;
         let data_dir = std::path::absolute(&config.node.data_dir).map_err(OptionsError::DataDir)?;
         let store_url = store_url(config.object_store.url.as_deref(), &data_dir);
@@ -128,24 +128,15 @@ impl NodeOptions {
             jobs: JobOptions {
                 merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
                 sweep: sweep_options(config),
-                stored_kinds: vec![
-                    link_kind,
-                    growth_kind,
-                    crate::pipeline_kind,
-                    #[cfg(feature = "iceberg")]
-                    crate::table_kind,
-                ],
-                #[cfg(feature = "iceberg")]
-                tables: crate::TableOptions::new(config, &parsed)?,
-                link_secret: link_secret(config),
+                condemned_delay: config.sweep.condemned_delay,
             },
+            features: NodeFeatures::new(features, config, &parsed)?,
             controller: config.controller.clone(),
             bounds: ControllerBounds {
                 archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
                 state_bytes_max: u64::MAX,
             },
             offsets_retention: config.kafka.offsets_retention,
-            condemned_delay: config.sweep.condemned_delay,
         })
     }
 }
@@ -304,11 +295,6 @@ fn group_options(config: &Config) -> Result<GroupOptions, OptionsError> {
     })
 }
 
-fn link_secret(config: &Config) -> LinkSecret {
-    let secret = config.security.link_secret.as_ref().or(config.security.token_secret.as_ref());
-    LinkSecret::new(secret.map(|secret| secret.reveal()))
-}
-
 #[cfg(test)]
 mod tests {
     use ottla_config::Sources;
@@ -318,7 +304,7 @@ mod tests {
 
     fn options(flags: &[(&'static str, &str)]) -> Result<NodeOptions, OptionsError> {
         let flags = flags.iter().map(|(flag, value)| (*flag, (*value).to_owned())).collect();
-        NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config)
+        NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config, &[])
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError, known_remedy};
 use tokio::task::JoinError;
 
-use crate::http_listeners::HttpApiKind;
+use crate::feature::HttpApiKind;
 use crate::node_end::NodeEnd;
 use crate::options_error::OptionsError;
 use crate::time_text::utc;

@@ -21,7 +21,7 @@ fn options(kafka: String, admin: String) -> NodeOptions {
         ("admin-listen", admin),
         ("rpc-listen", "127.0.0.1:0".to_owned()),
     ];
-    NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config).unwrap()
+    NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config, &[]).unwrap()
 }
 
 async fn start(options: &NodeOptions) -> Result<Node, NodeStartError> {

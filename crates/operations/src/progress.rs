@@ -110,13 +110,13 @@ pub fn begin(name: impl Into<String>) {
 }
 
 /// Begins a step of `total` units.
-pub(crate) fn begin_counted(name: &str, unit: StepUnit, total: u64) {
+pub fn begin_counted(name: &str, unit: StepUnit, total: u64) {
     let count = Some(StepCount { unit, done: 0, total });
     report(|observed| observed.step = Some(WorkStep { name: name.to_owned(), count }));
 }
 
 /// Counts finished units of the present step.
-pub(crate) fn advance(units: u64) {
+pub fn advance(units: u64) {
     report(|observed| {
         if let Some(WorkStep { count: Some(count), .. }) = &mut observed.step {
             count.done = count.done.saturating_add(units);

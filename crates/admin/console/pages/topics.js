@@ -3,12 +3,12 @@
 import { get, live } from '../api.js'
 import { action } from '../dialog.js'
 import { card, command, failure, fill, h, heading, link, message, table, tiles } from '../dom.js'
+import { topicPanels } from '../features.js'
 import { argument, bytes, count, quoted, rate } from '../format.js'
 import { list, pager } from '../list.js'
 import { configTable } from './configs.js'
 import { groupList } from './groups.js'
 import { produceDialog } from './produce.js'
-import { tablePanel } from './table.js'
 import { configDialog, createDialog, deleteDialog, growDialog } from './topic-forms.js'
 
 /** The configs that a topic's page shows before a person asks for all, as `ottla topic describe` does. */
@@ -57,7 +57,7 @@ function oneTopic (name) {
         ['Produced', rate(topic.producedBytesPerSecond)],
         ['Fetched', rate(topic.fetchedBytesPerSecond)]
       ]),
-      await tablePanel(name),
+      ...await Promise.all(topicPanels.map(panel => panel(name))),
       card(['Configs', configs && h('button', { onclick: toggle }, showsAll ? 'Show fewer' : `Show all ${configs.length}`)],
         configs ? configTable(shown.toSorted((one, other) => other.isOwn - one.isOwn), 'None.', edit) : message('neutral', 'you need DESCRIBE_CONFIGS on this topic')),
       card(['Partitions', action('Add partitions', () => growDialog(name, topic.partitions).then(body.refresh))], table([

@@ -8,12 +8,14 @@
 //! | `connections` | bounded connections, with HTTP and HTTPS on one port |
 //! | `routes` | the table of all routes, each with the right that it needs |
 //! | `gate`, `user` | the checks of a request: host, origin, credential and right |
+//! | `feature` | the operations and pages that a feature adds |
 //! | `handlers`, `tunnel` | the answers |
 //! | `api`, `console`, `sessions` | the JSON API under `/v1`, the files of the console, and its logins |
 
 pub mod api;
 mod connections;
 mod console;
+mod feature;
 mod gate;
 mod handlers;
 mod routes;
@@ -30,7 +32,6 @@ use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
-use ottla_links::LinkSecret;
 use ottla_model::admin_port::{COMMAND_HEADER, TUNNEL_PROTOCOL};
 use ottla_monitor::observer::Observer;
 use ottla_monitor::{ClusterReporter, ControllerRoll};
@@ -44,6 +45,7 @@ use self::connections::{AdminPort, PortPurpose};
 use self::gate::AdminGate;
 use self::tunnel::Tunnels;
 
+pub use self::feature::{AdminFeature, ConsoleEntry, ConsoleFile, ConsolePlace};
 pub use self::gate::{AdminLogin, AdminSecurity};
 
 /// The name by which `log.filter` selects these lines.
@@ -79,6 +81,7 @@ struct Shared {
     turns: Arc<api::ApiTurns>,
     phase: watch::Receiver<Phase>,
     sources: Arc<ReportSources>,
+    features: Arc<[AdminFeature]>,
 }
 
 /// The parts that the node passes in during its start.
@@ -89,7 +92,6 @@ struct ReportSources {
     observer: OnceLock<Arc<Observer>>,
     service: OnceLock<Weak<Service>>,
     registry: OnceLock<Weak<Registry>>,
-    link_secret: OnceLock<LinkSecret>,
 }
 
 /// The reason why a request has no result, with its status.
@@ -101,7 +103,9 @@ impl Admin {
         (listener, monitoring): (Listener, Option<Listener>),
         security: AdminSecurity,
         metrics: Arc<Metrics>,
+        features: Vec<AdminFeature>,
     ) -> std::io::Result<Self> {
+        api::assert_distinct(&features);
         let address = listener.local_addr()?;
         let monitoring_address = monitoring.as_ref().map(Listener::local_addr).transpose()?;
         let (phase, seen) = watch::channel(Phase::Starting);
@@ -115,6 +119,7 @@ impl Admin {
             turns: Arc::default(),
             phase: seen,
             sources: Arc::clone(&sources),
+            features: features.into(),
         };
         let monitoring = monitoring
             .map(|listener| AdminPort::new(PortPurpose::Monitoring, &shared).serve(listener));
@@ -164,11 +169,6 @@ impl Admin {
     /// Answers questions about schemas, and decodes records, from now on.
     pub fn set_registry(&self, registry: Weak<Registry>) {
         self.sources.registry.get_or_init(|| registry);
-    }
-
-    /// Serves the operations on links from now on.
-    pub fn set_link_secret(&self, secret: LinkSecret) {
-        self.sources.link_secret.get_or_init(|| secret);
     }
 
     /// Closes the listener and its connections.

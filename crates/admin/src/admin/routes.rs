@@ -77,7 +77,8 @@ async fn api_or_console(State(shared): State<Shared>, request: Request) -> Respo
         return console::protected(Box::pin(api::serve(shared, request)).await);
     }
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    let file = console::file(path).filter(|_| is_read && shared.gate.security.has_console);
+    let file = console::file(path, &shared.features)
+        .filter(|_| is_read && shared.gate.security.has_console);
     let not_found = "not found; try /livez, /readyz, /metrics or /cluster\n";
     file.unwrap_or_else(|| (StatusCode::NOT_FOUND, not_found).into_response())
 }

@@ -14,6 +14,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | `feature`, [`api`] | the routes that list, describe and delete sources |
 //! | `service_port` | the port of code in a broker's process |
 //! | `writer` | epochs, transactions and recovery |
 //! | `batches`, `pace`, `retries` | the batches of a transaction; its pauses for quotas; the pauses between attempts |
@@ -23,9 +24,11 @@
 //! | `error`, [`limits`] | failures; bounds |
 #![deny(missing_docs)]
 
+pub mod api;
 mod batches;
 mod document;
 mod error;
+mod feature;
 pub mod limits;
 mod pace;
 mod port;
@@ -37,6 +40,7 @@ mod writer;
 
 pub use document::{SOURCE_KEY, SOURCE_KIND, SourceSummary, listed_summary, read_summary};
 pub use error::{SourceCause, SourceError, SourceRefusal};
+pub use feature::feature;
 pub use port::{
     CommittedAppend, ID_LIMIT_ADVICE, PortFailure, PortReaction, PortResult, SourcePort,
     TransactionalBatch, WritableTopic,

@@ -16,6 +16,9 @@ use crate::cooldowns::GrowthCooldowns;
 use crate::limits::STEP_INTERVAL;
 use crate::load::LoadWindow;
 
+/// The kind of the job.
+pub const GROWTH_JOB_KIND: &str = "growth";
+
 /// The job that adds partitions, on a broker. It exists only while a topic has opted in.
 pub fn growth_job(service: Weak<Service>) -> JobKind {
     let demand = GrowthDemand {
@@ -29,7 +32,7 @@ pub fn growth_job(service: Weak<Service>) -> JobKind {
         revision: None,
         topics: BTreeMap::new(),
     };
-    JobKind::new(JobTerms::new("growth", STEP_INTERVAL), new_worker)
+    JobKind::new(JobTerms::new(GROWTH_JOB_KIND, STEP_INTERVAL), new_worker)
         .on_demand(move || demand.is_needed())
 }
 

@@ -19,8 +19,10 @@
 //! Storage classes are the other policy of topics. They are a kind of merge, which `ottla-state` plans.
 
 mod cooldowns;
+mod feature;
 mod job;
 mod limits;
 mod load;
 
-pub use job::growth_job;
+pub use feature::feature;
+pub use job::GROWTH_JOB_KIND;

@@ -6,6 +6,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | `feature`, [`api`], `observer` | its parts of a node: the job, the routes, the findings and the series |
 //! | `admin` | the operations of administrators: begin with [`Links`] |
 //! | `worker` | the job: follows topics, copies records, and follows groups and the rest |
 //! | `inventory` | the topics of both sides, and the action for each |
@@ -16,12 +17,15 @@
 //! | `reports`, `error`, `limits` | results, errors and bounds |
 
 mod admin;
+pub mod api;
 mod configs;
 mod error;
 mod extras;
+mod feature;
 mod groups;
 mod inventory;
 mod limits;
+mod observer;
 mod records;
 pub mod reports;
 mod sealing;
@@ -31,6 +35,6 @@ mod worker;
 
 pub use admin::Links;
 pub use error::{LinkError, LinkErrorKind};
+pub use feature::feature;
 pub use sealing::LinkSecret;
 pub use settings::{LinkDefinition, LinkSettings};
-pub use worker::link_job;

@@ -127,3 +127,12 @@ pub const PATTERNS_BYTES_MAX: usize = 4 << 20;
 
 /// The least rate limit, in bytes per second.
 pub const RATE_MIN: u64 = 1_024;
+
+/// Concurrent operations on links that ask a source. A step of a verification holds some tens of MiB.
+pub const LINK_TURNS: usize = 8;
+
+/// The time for which a link may be without a broker. A lease of a minute ends first, and a busy broker asks later.
+pub const LINK_UNASSIGNED_MAX: Duration = Duration::from_secs(90);
+
+/// The lag from which a link is behind. One that keeps up has a few seconds.
+pub const LINK_LAG_MAX: Duration = Duration::from_secs(300);

@@ -6,13 +6,12 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `writer` | the rounds |
-//! | `point` | a series as a record, and the namespace that may read it |
+//! | `feature` | the setting, and the task of each broker |
 //!
 //! `__ottla_events` needs no writer. The state machine appends each event with its change (`ottla_state::commands`).
 
+mod feature;
 mod limits;
-mod point;
 mod writer;
 
-pub use point::MetricRecord;
-pub use writer::MetricsTopicWriter;
+pub use feature::feature;

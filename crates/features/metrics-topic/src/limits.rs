@@ -13,3 +13,6 @@ pub(crate) const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// A slower round is cancelled, so that a hanging store delays the next one by no more.
 pub(crate) const ROUND_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The shortest interval. Each round writes an object.
+pub const INTERVAL_MIN: Duration = Duration::from_millis(500);

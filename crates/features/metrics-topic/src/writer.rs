@@ -11,6 +11,7 @@ use ottla_env::{compiled_once, delay, spawn_blocking};
 use ottla_model::{NamespaceName, TimestampMs};
 use ottla_monitor::ClusterReporter;
 use ottla_monitor::inspection::NodeRequest;
+use ottla_monitor::metric_record::MetricRecord;
 use ottla_service::Service;
 use ottla_wire::batch::Compression;
 use ottla_wire::batch::packer::{BatchSender, PackedBatch};
@@ -20,7 +21,6 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use crate::limits::{BATCH_BYTES_MAX, NAMESPACES_AT_ONCE, NODES_AT_ONCE, ROUND_TIME_MAX};
-use crate::point::MetricRecord;
 
 /// Every client library reads gzip without a further package.
 const GZIP_LEVEL: i32 = 1;

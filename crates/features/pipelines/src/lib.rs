@@ -17,6 +17,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | `feature`, [`api`], `observer` | its parts of a node: the job, the routes, the findings and the series |
 //! | `admin` | the operations of administrators |
 //! | `engine` | the job: its start, its loop, and its view of the workers |
 //! | `log` | reads and transactions, on the service of a broker |
@@ -27,13 +28,16 @@
 //! | `error`, `limits` | errors; bounds |
 
 mod admin;
+pub mod api;
 mod definition;
 mod engine;
 mod error;
+mod feature;
 mod judge;
 mod limits;
 mod log;
 mod messages;
+mod observer;
 mod reports;
 mod stored;
 
@@ -41,7 +45,7 @@ pub use admin::Pipelines;
 pub use definition::{
     PipelineDefinition, PipelineFormat, PipelineStart, StageDefinition, StageOutput,
 };
-pub use engine::pipeline_job;
 pub use error::{PipelineError, PipelineErrorKind};
+pub use feature::feature;
 pub use ottla_format::owned::{PIPELINE_KIND, PipelineNames};
 pub use reports::*;

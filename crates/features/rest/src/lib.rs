@@ -29,6 +29,7 @@
 mod api;
 mod cloud_events;
 mod errors;
+mod feature;
 mod formats;
 mod instances;
 mod json_text;
@@ -45,4 +46,5 @@ mod v3;
 mod writing;
 
 pub use api::http_api;
+pub use feature::feature;
 pub use state::RestState;

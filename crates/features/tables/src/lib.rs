@@ -10,6 +10,8 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | `feature`, [`api`], `observer` | the routes, the findings and the series |
+//! | `writing_feature` | the job and the catalog; this and all modules below need the Cargo feature `iceberg` |
 //! | `scheduler` | keeps a stored job for each lane with a table |
 //! | `lane` | that job: gives each table its turn, and deletes dropped ones |
 //! | `writer` | one turn of a table: reads, commits, maintains and reports |
@@ -22,21 +24,37 @@
 //! | `external` | the client of another catalog |
 //! | `folder`, `limits` | a table's files in the object store; bounds |
 
-mod external;
-mod folder;
-mod lane;
-mod limits;
-mod listener;
-mod mirrored;
-mod node;
-mod positions;
-mod rejected;
-mod rows;
-mod scheduler;
-mod writer;
+pub mod api;
+mod feature;
+mod observer;
 
-pub use external::ExternalCatalog;
-pub use lane::table_job;
-pub use listener::{CatalogParts, http_api};
-pub use node::TableJobParts;
-pub use scheduler::start_scheduler;
+#[cfg(feature = "iceberg")]
+mod external;
+#[cfg(feature = "iceberg")]
+mod folder;
+#[cfg(feature = "iceberg")]
+mod lane;
+#[cfg(feature = "iceberg")]
+mod limits;
+#[cfg(feature = "iceberg")]
+mod listener;
+#[cfg(feature = "iceberg")]
+mod mirrored;
+#[cfg(feature = "iceberg")]
+mod node;
+#[cfg(feature = "iceberg")]
+mod positions;
+#[cfg(feature = "iceberg")]
+mod rejected;
+#[cfg(feature = "iceberg")]
+mod rows;
+#[cfg(feature = "iceberg")]
+mod scheduler;
+#[cfg(feature = "iceberg")]
+mod writer;
+#[cfg(feature = "iceberg")]
+mod writing_feature;
+
+pub use feature::feature;
+#[cfg(feature = "iceberg")]
+pub use writing_feature::writing_feature;

@@ -83,7 +83,8 @@ impl Finding {
         Self { transactional_id: id.map(str::to_owned), ..self }
     }
 
-    pub(crate) fn with_command(self, command: String) -> Self {
+    /// Replaces the usual command of its id.
+    pub fn with_command(self, command: String) -> Self {
         Self { command, ..self }
     }
 

@@ -19,9 +19,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::pipelines::ObservedPipelines;
 use super::topics::ObservedTopics;
-use super::{ObserverOptions, extended};
+use super::{ObservedFeature, ObserverOptions, extended};
 use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX, SHARE_QUERIES_MAX};
 
 /// So many unread offsets at the end of an idle partition may all be markers of transactions.
@@ -171,7 +170,7 @@ pub(super) struct ObservedGroups {
 pub(super) struct GroupBasis<'a> {
     pub topics: &'a ObservedTopics,
     pub mirrors: &'a BTreeSet<TopicId>,
-    pub pipelines: &'a ObservedPipelines,
+    pub features: &'a [std::sync::Arc<dyn ObservedFeature>],
     pub previous: &'a ObservedGroups,
     pub options: &'a ObserverOptions,
     pub time_ms: i64,
@@ -383,7 +382,7 @@ impl GroupBasis<'_> {
             name.strip_suffix('*').map_or(name == id, |start| id.starts_with(start))
         };
         if group.idle_ms >= RETIRED_AFTER_MS
-            || self.pipelines.has_group(id)
+            || self.features.iter().any(|feature| feature.watches_group(id))
             || self.options.ignored_groups.iter().any(matches)
         {
             return Duration::MAX;

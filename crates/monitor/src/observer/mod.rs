@@ -14,17 +14,16 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `skew`, `groups`, `links`, `iceberg`, `pipelines`, `steps`, `namespaces`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `steps`, `namespaces`, `purge`, `totals` | the figures |
+//! | `features` | the figures, findings and series that a feature adds |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
 mod checks;
 mod commands;
+mod features;
 mod groups;
-mod iceberg;
-mod links;
 mod namespaces;
-mod pipelines;
 mod purge;
 mod series;
 mod skew;
@@ -34,17 +33,18 @@ mod tests;
 mod topics;
 mod totals;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_control_api::view::WatchEvent;
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{
-    CallError, ControlPlane, CrowdedTable, SurveyedObjects, TransactionSummary, TypedCalls as _,
-    queries,
+    CallError, ControlPlane, CrowdedTable, MirrorConfigs, SurveyedObjects, TransactionSummary,
+    TypedCalls as _, queries,
 };
 use ottla_env::{Clock, compiled_once, delay, spawn_blocking};
+use ottla_model::TopicId;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::ClusterMetrics;
 use serde::Serialize;
@@ -52,10 +52,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 use self::groups::ObservedGroups;
-use self::iceberg::ObservedTables;
-use self::links::ObservedLinks;
 use self::namespaces::ObservedNamespaces;
-use self::pipelines::ObservedPipelines;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
 use crate::activity::NodeActivity;
@@ -68,6 +65,7 @@ use crate::prices::zone_crossings;
 use crate::{BrokerReport, ClusterReporter};
 
 pub use self::checks::is_notable;
+pub use self::features::{FeatureSurvey, ObservedFeature};
 pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
 pub use self::namespaces::{NamespaceFigures, RecordFigures, TagFigures};
 pub use self::topics::TopicFigures;
@@ -105,7 +103,7 @@ struct Observation {
     topics: ObservedTopics,
     groups: ObservedGroups,
     namespaces: ObservedNamespaces,
-    copies: ObservedCopies,
+    added: ObservedAdditions,
     objects: SurveyedObjects,
     purge: ObservedPurge,
     tables: Vec<CrowdedTable>,
@@ -115,18 +113,20 @@ struct Observation {
     findings: Vec<Finding>,
 }
 
-/// The jobs that copy records into topics, and out of them.
+/// The figures about the work that is built on topics.
 #[derive(Debug, Default)]
-struct ObservedCopies {
-    links: ObservedLinks,
-    tables: ObservedTables,
-    pipelines: ObservedPipelines,
+struct ObservedAdditions {
+    features: Vec<Arc<dyn ObservedFeature>>,
+    /// The topics that links write.
+    mirrors: BTreeSet<TopicId>,
     /// The findings about step inputs.
     steps: Vec<Finding>,
 }
 
-/// See the module.
+/// Measures the cluster while this node's controller leads.
 pub struct Observer {
+    /// The empty figures of each feature.
+    features: Vec<Arc<dyn ObservedFeature>>,
     options: ObserverOptions,
     clock: Clock,
     metrics: Arc<Metrics>,
@@ -139,9 +139,23 @@ pub struct Observer {
 
 impl Observer {
     /// An observer without an observation.
-    pub fn new(options: ObserverOptions, clock: Clock, metrics: Arc<Metrics>) -> Arc<Self> {
-        let (latest, rendering) = (watch::Sender::new(None), Arc::new(Semaphore::new(1)));
-        Arc::new(Self { options, clock, metrics, leadership: OnceLock::new(), latest, rendering })
+    pub fn new(
+        options: ObserverOptions,
+        features: Vec<Arc<dyn ObservedFeature>>,
+        clock: Clock,
+        metrics: Arc<Metrics>,
+    ) -> Arc<Self> {
+        let latest = watch::Sender::new(None);
+        let rendering = Arc::new(Semaphore::new(1));
+        Arc::new(Self {
+            features,
+            options,
+            clock,
+            metrics,
+            leadership: OnceLock::new(),
+            latest,
+            rendering,
+        })
     }
 
     /// Follows the leadership of this node's controller from now on.
@@ -175,7 +189,8 @@ impl Observer {
     }
 
     async fn observe_repeatedly(&self, reporter: &ClusterReporter) {
-        let mut previous = Arc::default();
+        let added = ObservedAdditions { features: self.features.clone(), ..Default::default() };
+        let mut previous = Arc::new(Observation { added, ..Observation::default() });
         loop {
             let observed = timeout(OBSERVATION_TIME_MAX, self.observe(reporter, &previous)).await;
             match observed.unwrap_or_else(|_| Err(CallError::Unavailable("timed out".to_owned()))) {
@@ -220,23 +235,24 @@ impl Observer {
         else {
             return Err(CallError::ShuttingDown);
         };
-        seen.copies.tables = ObservedTables::survey(control, &view).await?;
-        seen.copies.tables.follow(&previous.copies.tables, seen.time_ms);
         let jobs = control.ask(queries::jobs()).await?;
-        seen.copies.pipelines = ObservedPipelines::survey(control, &jobs).await?;
-        seen.copies.pipelines.follow(&previous.copies.pipelines, seen.time_ms);
-        seen.copies.steps = steps::survey(control, &seen.topics, seen.time_ms).await?;
-        seen.copies.links = ObservedLinks::survey(control, &view, &jobs).await?;
-        seen.copies.links.follow(&previous.copies.links, seen.time_ms);
+        let survey = FeatureSurvey { control, view: &view, jobs: &jobs, time_ms: seen.time_ms };
+        for feature in &previous.added.features {
+            seen.added.features.push(feature.next(survey).await?);
+        }
+        seen.added.steps = steps::survey(control, &seen.topics, seen.time_ms).await?;
         seen.topics.hot_partitions = skew::hot_partitions(&seen, previous);
-        // A link chooses the partitions that it copies first.
-        for name in seen.copies.links.by_name.values().flat_map(|link| &link.mirrors) {
-            seen.topics.hot_partitions.remove(name);
+        for mirror in
+            view.topics.iter().filter(|topic| topic.configs.contains_key(MirrorConfigs::LINK))
+        {
+            seen.added.mirrors.insert(mirror.id);
+            // Its link chooses the partitions that it copies first.
+            seen.topics.hot_partitions.remove(mirror.name.as_str());
         }
         let basis = groups::GroupBasis {
             topics: &seen.topics,
-            mirrors: &seen.copies.links.mirrors,
-            pipelines: &seen.copies.pipelines,
+            mirrors: &seen.added.mirrors,
+            features: &seen.added.features,
             previous: &previous.groups,
             options,
             time_ms: seen.time_ms,
@@ -256,14 +272,16 @@ impl Observer {
         seen.findings = checks::all(&seen, options);
         facts.observed.clone_from(&seen.findings);
         series::set_gauges(self.metrics.monitor(), &seen, &Diagnosis::of(&facts));
-        seen.copies.links.set_gauges(self.metrics.jobs(), &previous.copies.links, seen.time_ms);
+        for feature in &seen.added.features {
+            feature.set_gauges(&self.metrics, seen.time_ms);
+        }
         Ok(seen)
     }
 
     fn withdraw(&self) {
         self.latest.send_replace(None);
         series::clear_gauges(self.metrics.monitor());
-        ObservedLinks::clear_gauges(self.metrics.jobs());
+        self.features.iter().for_each(|feature| feature.clear_gauges(&self.metrics));
     }
 
     /// Converts the series of topics and groups, off the serving threads. `None` unless this node observes.

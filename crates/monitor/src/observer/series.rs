@@ -51,8 +51,9 @@ pub(super) fn named(seen: &Observation, options: &ObserverOptions) -> ClusterMet
     }
     add_topics(&metrics, seen, options.partitions_max);
     add_groups(&metrics, seen, options);
-    seen.copies.tables.add_series(&metrics.tables, seen.time_ms, options.topics_max);
-    seen.copies.pipelines.add_series(&metrics, seen.time_ms, options.topics_max);
+    for feature in &seen.added.features {
+        feature.add_series(&metrics, options, seen.time_ms);
+    }
     seen.namespaces.add_series(&metrics, options.topics_max);
     metrics
 }

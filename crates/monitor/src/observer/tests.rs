@@ -61,8 +61,8 @@ fn watch(at: impl Fn(i64) -> SurveyedGroup) -> (Vec<i64>, Observation) {
             (std::mem::take(&mut seen.groups), began + Duration::from_secs(second as u64));
         let basis = GroupBasis {
             topics: &seen.topics,
-            mirrors: &seen.copies.links.mirrors,
-            pipelines: &seen.copies.pipelines,
+            mirrors: &seen.added.mirrors,
+            features: &seen.added.features,
             previous: &previous,
             options: &options,
             time_ms: second * 1_000,
@@ -101,8 +101,8 @@ fn a_partition_that_a_group_never_reads_is_reported_once_it_gets_records() {
             let previous = std::mem::take(&mut seen.groups);
             let basis = GroupBasis {
                 topics: &seen.topics,
-                mirrors: &seen.copies.links.mirrors,
-                pipelines: &seen.copies.pipelines,
+                mirrors: &seen.added.mirrors,
+                features: &seen.added.features,
                 previous: &previous,
                 options: &options(),
                 time_ms: second * 1_000,
@@ -120,7 +120,7 @@ fn a_partition_that_a_group_never_reads_is_reported_once_it_gets_records() {
 fn a_group_whose_offsets_a_link_copies_is_judged_only_with_members_here() {
     let ids = |members: u32| {
         let mut seen = Observation::default();
-        seen.copies.links.mirrors.insert(TopicId(1));
+        seen.added.mirrors.insert(TopicId(1));
         let began = Instant::now();
         for second in (0..=60).step_by(10) {
             let partitions = vec![(bounds(second), 0); 2];
@@ -128,8 +128,8 @@ fn a_group_whose_offsets_a_link_copies_is_judged_only_with_members_here() {
             let previous = std::mem::take(&mut seen.groups);
             let basis = GroupBasis {
                 topics: &seen.topics,
-                mirrors: &seen.copies.links.mirrors,
-                pipelines: &seen.copies.pipelines,
+                mirrors: &seen.added.mirrors,
+                features: &seen.added.features,
                 previous: &previous,
                 options: &options(),
                 time_ms: second * 1_000,
@@ -274,8 +274,8 @@ fn series_of_100_000_partitions_are_bounded_and_their_sums_are_right() {
     seen.topics.add_traffic(&previous.topics, &BTreeMap::new(), options.topics_max);
     let basis = GroupBasis {
         topics: &seen.topics,
-        mirrors: &seen.copies.links.mirrors,
-        pipelines: &seen.copies.pipelines,
+        mirrors: &seen.added.mirrors,
+        features: &seen.added.features,
         previous: &previous.groups,
         options: &options,
         time_ms: 0,

@@ -26,7 +26,6 @@ use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_env::disk::Disk;
 use ottla_env::{StoppableTask, delay};
-use ottla_metrics_topic::MetricsTopicWriter;
 use ottla_monitor::health::NodeReportService;
 use ottla_monitor::push::PushSource;
 use ottla_telemetry::logs;
@@ -90,7 +89,7 @@ async fn expire_log_filter() {
     }
 }
 
-/// Starts the canary, `__ottla_metrics` and the push of metrics, if the settings have them. The node has its id and its broker by now.
+/// Starts the canary, the tasks of features and the push of metrics, if the settings have them. The node has its id and its broker by now.
 pub fn start_reporting(
     context: &StartContext<'_>,
     rpc: &NodeRpc,
@@ -104,11 +103,12 @@ pub fn start_reporting(
         .with([&node, &context.options.broker.az.0, &own.fixed.roles.join(",")])
         .set(1);
     let canary = own.service().zip(options.canary_interval);
-    let topic_writer =
-        own.service().zip(options.metrics_topic_interval).map(|(service, interval)| {
-            let reporter = rpc.reporter(Arc::clone(control), own.clone());
-            MetricsTopicWriter { service, reporter, interval }
-        });
+    let reporter = rpc.reporter(Arc::clone(control), own.clone());
+    let mut of_features = Vec::new();
+    if let Some(service) = own.service() {
+        let features = context.options.features.iter();
+        of_features.extend(features.filter_map(|feature| feature.broker_task(&service, &reporter)));
+    }
     let (receivers, interval) = (options.receivers.clone(), options.push_interval);
     let source = PushSource {
         cluster: rpc.cluster_id().to_string(),
@@ -117,14 +117,13 @@ pub fn start_reporting(
         observer: Arc::clone(&own.observer),
         clock: context.clock.clone(),
     };
-    (canary.is_some() || topic_writer.is_some() || !receivers.is_empty()).then(|| {
+    (canary.is_some() || !of_features.is_empty() || !receivers.is_empty()).then(|| {
         StoppableTask::cancelled_at_stop("the canary and the push of metrics", async move {
             let canary =
                 canary.as_ref().map(|(service, interval)| Box::pin(service.run_canary(*interval)));
             let pushes =
                 join_all(receivers.into_iter().map(|receiver| receiver.run(&source, interval)));
-            let topic = topic_writer.map(|writer| Box::pin(writer.run()));
-            join3(OptionFuture::from(canary), OptionFuture::from(topic), pushes).await;
+            join3(OptionFuture::from(canary), join_all(of_features), pushes).await;
         })
     })
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join};
 use ottla_config::Role;
-use ottla_metrics_topic::MetricRecord;
 use ottla_model::SOFTWARE_VERSION;
 use ottla_monitor::activity::{ActivitySampler, NodeActivity};
 use ottla_monitor::health::{
@@ -13,6 +12,7 @@ use ottla_monitor::health::{
 };
 use ottla_monitor::inspection::{InspectionReply, NodeDiagnostics, NodeRequest, reply};
 use ottla_monitor::limits::LISTED_CLIENTS_MAX;
+use ottla_monitor::metric_record::MetricRecord;
 use ottla_monitor::observer::Observer;
 use ottla_object_io::StoreUrl;
 use ottla_object_io::{STORE_FAULTS, Store, known_remedy};
@@ -62,6 +62,7 @@ impl OwnHealth {
         Arc::new(Self {
             observer: Observer::new(
                 options.operator.observer.clone(),
+                options.features.iter().filter_map(|feature| feature.observer()).collect(),
                 context.clock.clone(),
                 Arc::clone(&metrics),
             ),
@@ -116,7 +117,8 @@ impl OwnHealth {
         if options.cluster.roles.has(Role::Compactor) {
             activity.merge_delay = (options.jobs.merge.age + options.jobs.merge.interval).as_secs();
         }
-        activity.sweep_delay = (options.condemned_delay + options.jobs.sweep.interval).as_secs();
+        activity.sweep_delay =
+            (options.jobs.condemned_delay + options.jobs.sweep.interval).as_secs();
         activity
     }
 

@@ -64,7 +64,7 @@ fn of_controller(options: &NodeOptions) -> Vec<(&'static str, String)> {
     vec![
         ("kafka.offsets_retention", show_duration(options.offsets_retention)),
         ("controller.archive_interval", show_duration(options.controller.archive_interval)),
-        ("sweep.condemned_delay", show_duration(options.condemned_delay)),
+        ("sweep.condemned_delay", show_duration(options.jobs.condemned_delay)),
     ]
 }
 
@@ -162,7 +162,7 @@ mod tests {
     fn report(retention: &str) -> NodeReport {
         let environment = [("OTTLA__KAFKA__OFFSETS_RETENTION".into(), retention.into())].into();
         let config = Sources { environment, ..Sources::default() }.load().unwrap().config;
-        let settings = shared_settings(&NodeOptions::new(&config).unwrap());
+        let settings = shared_settings(&NodeOptions::new(&config, &[]).unwrap());
         NodeReport { node: 2, settings, ..NodeReport::default() }
     }
 

@@ -22,7 +22,8 @@ use tokio::time::Instant;
 use crate::bucket_only::{BucketTurn, OwnedBucket};
 use crate::controller::until_files_unlocked;
 use crate::environment::NodeEnvironment;
-use crate::http_listeners::{HttpApiKind, HttpListeners};
+use crate::feature::HttpApiKind;
+use crate::http_listeners::HttpListeners;
 use crate::jobs::NodeJobs;
 use crate::limits::{DRAIN_MAX, DRAIN_RESERVE};
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
@@ -342,7 +343,8 @@ fn open_listeners(
     let rpc =
         start_rpc((&options.cluster, &options.broker.az), &security.transport, random, metrics)?;
     let serve = |(address, socket)| {
-        Admin::start((socket, monitoring), security.admin.clone(), Arc::clone(metrics))
+        let features = options.features.iter().map(|feature| feature.admin()).collect();
+        Admin::start((socket, monitoring), security.admin.clone(), Arc::clone(metrics), features)
             .map_err(failed(address))
     };
     let admin = socket.map(serve).transpose()?;

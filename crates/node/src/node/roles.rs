@@ -19,9 +19,10 @@ use crate::controller::{
     StartedController, StoreChecks, archive_options, bucket_options, start_controller,
 };
 use crate::environment::Wrapper;
+use crate::feature::{HttpApiKind, HttpSources};
 use crate::find_cluster::find_cluster;
 use crate::health::{OwnHealth, start_health, start_reporting};
-use crate::http_listeners::{HttpApiKind, HttpListeners, HttpSources};
+use crate::http_listeners::HttpListeners;
 use crate::jobs::{NodeJobs, job_parts};
 use crate::node_end::NodeEnd;
 use crate::node_id::claim_node_id;
@@ -188,13 +189,11 @@ impl Node {
         if let Some(broker) = &self.broker {
             own.set_service(broker.weak_service());
             self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
-            let link_secret = &context.options.jobs.link_secret;
-            self.admin.iter().for_each(|admin| admin.set_link_secret(link_secret.clone()));
             let registry = self.registry.insert(Arc::new(Registry::new(broker.service().clone())));
             self.admin.iter().for_each(|admin| admin.set_registry(Arc::downgrade(registry)));
             self.schema_validator = Some(install_validator(registry));
             let sources = HttpSources { registry, store: &store, s3: &context.options.store.s3 };
-            self.http.start(sources, &self.security)?;
+            self.http.start(sources, &context.options.features, &self.security)?;
         }
         self.reporting = start_reporting(context, &self.rpc, own, &control);
         if context.options.cluster.roles.has(Role::Compactor) || self.broker.is_some() {

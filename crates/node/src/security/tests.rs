@@ -20,7 +20,7 @@ const USER: &str = "SECURITY__BOOTSTRAP_USER=root SECURITY__BOOTSTRAP_PASSWORD=l
 
 /// The options of these settings, each `SECTION__KEY=value`. `@` is the stem of a node's files.
 fn options(settings: &str) -> Result<NodeOptions, String> {
-    with_config(settings, |config| NodeOptions::new(config).map_err(|error| error.to_string()))
+    with_config(settings, |config| NodeOptions::new(config, &[]).map_err(|error| error.to_string()))
 }
 
 /// Uses these settings while their files exist. `@-other.crt` is another authority.
@@ -130,7 +130,7 @@ fn settings_that_lock_nodes_or_the_operator_out_are_warned_of() {
         (format!("{TLS} {USER} {acls} KAFKA__SECURITY_PROTOCOL=SSL"), Some("no super user")),
         (sasl.to_owned(), Some("the first user")),
     ] {
-        let found = with_config(&settings, |it| lockouts(&NodeOptions::new(it).unwrap(), it));
+        let found = with_config(&settings, |it| lockouts(&NodeOptions::new(it, &[]).unwrap(), it));
         assert_eq!(found.len(), usize::from(expected.is_some()), "{settings}: {found:?}");
         assert!(found.concat().contains(expected.unwrap_or_default()), "{settings}: {found:?}");
     }
@@ -146,7 +146,7 @@ fn the_certificate_of_a_listener_is_checked_in_place_of_the_shared_one() {
     assert!(error.starts_with("kafka.listener_certificate_file.SSL ("), "{error}");
     options(&format!("{listeners}@.gone NODE__ROLES=controller")).unwrap();
     let warnings = with_config(&format!("{listeners}@.crt"), |config| {
-        let options = NodeOptions::new(config).unwrap();
+        let options = NodeOptions::new(config, &[]).unwrap();
         crate::listener_security::certificate_warnings(&options.broker.listeners, config)
     });
     let [warning] = &warnings[..] else { panic!("{warnings:?}") };
@@ -166,7 +166,7 @@ async fn a_listener_presents_its_own_certificate_and_renews_it() {
     );
     let metrics = Metrics::new();
     let (listeners, security) = with_config(&settings, |config| {
-        let options = NodeOptions::new(config).unwrap();
+        let options = NodeOptions::new(config, &[]).unwrap();
         let security = NodeSecurity::start(&options, &Clock::system(), &metrics).unwrap();
         (options.broker.listeners, security)
     });

@@ -11,7 +11,7 @@ use ottla_rpc::NodeTlsMode;
 use ottla_tls::Certificates;
 
 use super::is_local;
-use crate::http_listeners::HttpApiKind;
+use crate::feature::HttpApiKind;
 use crate::limits::{CERTIFICATE_WARNING_MAX, CERTIFICATE_WARNING_SHARE};
 use crate::options::NodeOptions;
 use crate::time_text::utc;

@@ -63,7 +63,7 @@ impl StoppedDirectory {
         if intent == Intent::Change {
             self.refuse_store_of_other_start(&at.url)?;
         }
-        let node = NodeOptions::new(config)?;
+        let node = NodeOptions::new(config, &[])?;
         // This process writes no archive, so it only deletes what the last one has confirmed.
         let mut options = controller_settings(&node);
         if intent == Intent::Preview {

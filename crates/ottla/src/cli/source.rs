@@ -1,7 +1,7 @@
 //! `ottla source`: the sources of ordered appends, and the endpoints of steps.
 
 use clap::{Args, Subcommand};
-use ottla_admin::api::{SourceReport, SourceReportPage};
+use ottla_appends::api::{SourceReport, SourceReportPage};
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;

@@ -1,11 +1,12 @@
 //! `ottla table`: the Iceberg tables of topics.
 
 use clap::{Args, Subcommand};
-use ottla_admin::api::{ApiList, TableReport};
+use ottla_admin::api::ApiList;
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
+use ottla_tables::api::TableReport;
 use serde::de::IgnoredAny;
 
 use crate::cli::args::NodeArgs;

@@ -7,7 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
-use ottla_node::{ClusterOptions, ControllerBounds, JobOptions, OperatorOptions, SecurityOptions};
+use ottla_node::{
+    ClusterOptions, ControllerBounds, JobOptions, NodeFeatures, OperatorOptions, SecurityOptions,
+};
 use ottla_object_io::{Store, StoreOptions, StoreUrl};
 use ottla_service::BrokerOptions;
 use ottla_storage::merge::MergeOptions;
@@ -58,7 +60,7 @@ pub struct WriteSettings {
     write: ottla_node::WriteSettings,
     security: SecurityOptions,
     operator: OperatorOptions,
-    jobs: JobOptions,
+    features: NodeFeatures,
 }
 
 impl WriteSettings {
@@ -74,7 +76,8 @@ impl NodeOptions {
     /// # Errors
     /// When a setting is invalid, or contradicts another one.
     pub fn new(config: &Config) -> Result<Self> {
-        let options = ottla_node::NodeOptions::new(config).map_err(errors::of_options)?;
+        let options = ottla_node::NodeOptions::new(config, ottla_library::features::FEATURES)
+            .map_err(errors::of_options)?;
         Ok(Self {
             cluster: options.cluster,
             data_dir: options.data_dir,
@@ -85,7 +88,7 @@ impl NodeOptions {
                 write: options.write,
                 security: options.security,
                 operator: options.operator,
-                jobs: options.jobs.clone(),
+                features: options.features,
             },
             cache_bytes: options.cache_bytes,
             merge: options.jobs.merge,
@@ -93,7 +96,7 @@ impl NodeOptions {
             controller: options.controller,
             archive_tail_pieces_max: options.bounds.archive_tail_pieces_max,
             offsets_retention: options.offsets_retention,
-            condemned_delay: options.condemned_delay,
+            condemned_delay: options.jobs.condemned_delay,
             broker: options.broker,
         })
     }
@@ -114,7 +117,12 @@ impl NodeOptions {
             operator: self.write.operator,
             store_url: self.store_url,
             store: self.store,
-            jobs: JobOptions { merge: self.merge, sweep: self.sweep, ..self.write.jobs },
+            jobs: JobOptions {
+                merge: self.merge,
+                sweep: self.sweep,
+                condemned_delay: self.condemned_delay,
+            },
+            features: self.write.features,
             write: self.write.write,
             security: self.write.security,
             cache_bytes: self.cache_bytes,
@@ -124,7 +132,6 @@ impl NodeOptions {
                 state_bytes_max: u64::MAX,
             },
             offsets_retention: self.offsets_retention,
-            condemned_delay: self.condemned_delay,
             broker: self.broker,
         }
     }

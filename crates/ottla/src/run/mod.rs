@@ -32,7 +32,8 @@ const OPEN_FILES_MIN: u64 = 1_024;
 pub fn check(settings: &mut LoadedConfig) -> Result<CheckedSettings, Failure> {
     logs::check_filter(&settings.config.log.filter)
         .map_err(|e| Failure::new(format!("log.filter: {e}")))?;
-    Ok(CheckedSettings::new(settings, MachineMemory::detect()).map_err(anyhow::Error::from)?)
+    Ok(CheckedSettings::new(settings, MachineMemory::detect(), ottla_library::features::FEATURES)
+        .map_err(anyhow::Error::from)?)
 }
 
 /// The encoding of log lines that a setting selects.

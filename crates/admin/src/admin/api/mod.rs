@@ -13,14 +13,12 @@ mod cuts;
 mod error;
 mod events;
 mod groups;
-mod links;
 mod list;
 mod login;
 mod namespaces;
 mod newest;
 mod openapi;
 mod operation;
-mod pipelines;
 mod position;
 mod produce;
 mod record_cursor;
@@ -31,20 +29,19 @@ mod reset;
 mod schemas;
 mod security;
 mod security_changes;
-mod sources;
 mod streams_groups;
 pub mod table;
-mod tables;
 mod topic_changes;
 mod topics;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::body::to_bytes;
 use axum::extract::Request;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, header};
 use axum::response::{IntoResponse as _, Response};
 use ottla_authorizer::AuditEntry;
 use ottla_model::admin_port::NAMESPACE_HEADER;
@@ -56,12 +53,13 @@ use tokio::time::timeout;
 
 use self::table::OPERATIONS;
 use super::connections::{AdminClient, ConnectionLife};
+use super::feature::AdminFeature;
 use super::gate::AdminRequest;
 use super::user::AdminUser;
 use super::{COMMAND_HEADER, Shared, handlers};
 use crate::limits::{
-    BODY_BYTES_MAX, LINK_TURNS, LOGIN_TURNS, LONG_OPERATION_TIME_MAX, OPEN_BODY_BYTES_MAX,
-    OPERATION_TIME_MAX, OPERATION_TURNS, QUOTA_WAIT_MAX,
+    BODY_BYTES_MAX, LOGIN_TURNS, LONG_OPERATION_TIME_MAX, OPEN_BODY_BYTES_MAX, OPERATION_TIME_MAX,
+    OPERATION_TURNS, QUOTA_WAIT_MAX,
 };
 
 pub use axum::http::StatusCode;
@@ -79,8 +77,6 @@ pub use self::operation::{
     schemas_of,
 };
 pub use self::security::{Revocation, RevocationOutcome};
-pub use self::sources::{SourceReport, SourceReportPage};
-pub use self::tables::{TablePhase, TableReport, TableSize};
 pub use super::gate::AdminRight;
 
 const NO_BROKER: &str =
@@ -94,7 +90,6 @@ pub(super) struct ApiTurns {
     logins: FairSemaphore,
     /// One batch is decompressed at a time.
     decoding: FairSemaphore,
-    links: FairSemaphore,
     /// The long operations, which must not delay the lists.
     scans: FairSemaphore,
 }
@@ -102,8 +97,8 @@ pub(super) struct ApiTurns {
 impl Default for ApiTurns {
     fn default() -> Self {
         let [lists, logins, decoding] = [OPERATION_TURNS, LOGIN_TURNS, 1].map(FairSemaphore::new);
-        let [links, scans] = [LINK_TURNS, OPERATION_TURNS].map(FairSemaphore::new);
-        Self { lists, logins, decoding, links, scans }
+        let scans = FairSemaphore::new(OPERATION_TURNS);
+        Self { lists, logins, decoding, scans }
     }
 }
 
@@ -120,9 +115,23 @@ pub struct ApiCall {
     entered: Option<NamespaceName>,
 }
 
+/// The operations of the core, and then those of each feature.
+fn all_operations(features: &[AdminFeature]) -> impl Iterator<Item = &'static ApiOperation> {
+    OPERATIONS.iter().chain(features.iter().flat_map(|feature| feature.operations))
+}
+
+/// No feature may replace an operation, whose right it could lower.
+pub(super) fn assert_distinct(features: &[AdminFeature]) {
+    let mut lines = BTreeSet::new();
+    for operation in all_operations(features) {
+        assert!(lines.insert(operation.line), "{} has two operations", operation.line);
+    }
+}
+
 pub(super) async fn serve(shared: Shared, request: Request) -> Response {
-    let at_path: Vec<_> =
-        OPERATIONS.iter().filter(|one| one.name_in(request.uri().path()).is_some()).collect();
+    let at_path: Vec<_> = all_operations(&shared.features)
+        .filter(|one| one.name_in(request.uri().path()).is_some())
+        .collect();
     let Some(operation) = at_path.iter().find(|one| one.method() == request.method()) else {
         if at_path.is_empty() {
             return ApiError::new(StatusCode::NOT_FOUND, "no such operation; see /v1/openapi.json")
@@ -208,6 +217,22 @@ fn only<T>(mut results: Vec<T>) -> T {
 }
 
 impl ApiCall {
+    /// The name in the request's path; empty for an operation without one.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The [`AdminFeature::state`] of this type.
+    ///
+    /// # Panics
+    /// When no feature has one.
+    pub fn state<T: 'static>(&self) -> &T {
+        let mut states = self.shared.features.iter().filter_map(|feature| feature.state.as_deref());
+        states
+            .find_map(|state| state.downcast_ref())
+            .expect("the operation's feature has this state")
+    }
+
     fn request(&self) -> AdminRequest<'_> {
         AdminRequest { client: &self.client, headers: &self.headers, line: self.operation.line }
     }

@@ -6,17 +6,16 @@ use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
 use super::operation::{ApiOperation, ApiRight, NoFields, OperationScope};
-use super::table::OPERATIONS;
-use super::{ApiCall, ApiError, ApiResult, COMMAND_HEADER};
+use super::{AdminFeature, ApiCall, ApiError, ApiResult, COMMAND_HEADER, all_operations};
 
-pub(super) async fn get_openapi(_: &ApiCall, _: NoFields) -> ApiResult<Value> {
-    Ok(openapi())
+pub(super) async fn get_openapi(call: &ApiCall, _: NoFields) -> ApiResult<Value> {
+    Ok(openapi(&call.shared.features))
 }
 
-/// The description of the API, in OpenAPI 3.1.
-pub fn openapi() -> Value {
+/// The description of the API with these features, in OpenAPI 3.1.
+pub fn openapi(features: &[AdminFeature]) -> Value {
     let mut file = OpenApiFile::default();
-    for operation in OPERATIONS {
+    for operation in all_operations(features) {
         let description = described(&mut file, operation);
         file.add(operation.method(), operation.path(), description);
     }

@@ -6,14 +6,13 @@ use ottla_monitor::inspection::NodeDiagnostics;
 use ottla_monitor::observer::{HistoryPoint, StorageFigures};
 
 use super::ApiRight::{
-    Administer, ByAcl, Change, Cluster, Confidential, Login, Open, Operate, Records, Search,
-    Session, User, Write,
+    Administer, ByAcl, Change, Cluster, Login, Open, Records, Session, User, Write,
 };
 use super::list::{ApiList, ListQuery};
 use super::operation::{NoFields, OPEN_SESSION};
 use super::{
-    aliases, cluster, cuts, events, groups, links, login, namespaces, openapi, pipelines, produce,
-    records, reset, schemas, security, security_changes, sources, tables, topic_changes, topics,
+    aliases, cluster, cuts, events, groups, login, namespaces, openapi, produce, records, reset,
+    schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{Alter, Describe};
 use crate::api_operations;
@@ -143,58 +142,4 @@ api_operations! {
     "GET /v1/quotas", Namespace, ByAcl => security::list_quotas;
     /// The open transactions that the user may describe, the oldest first.
     "GET /v1/transactions", Namespace, ByAcl => security::list_transactions;
-    /// The Iceberg tables whose topics the user may describe.
-    "GET /v1/tables", Namespace, ByAcl => tables::list_tables;
-    /// One table. Needs DESCRIBE on its topic.
-    "GET /v1/table", Namespace, ByAcl => tables::get_table;
-    /// Drops a table with its files, and ends its topic's table mode. Needs DELETE and ALTER_CONFIGS on the topic.
-    "DELETE /v1/table", Namespace, Change => tables::drop_table;
-    /// The pipelines whose transactional ids the user may describe.
-    "GET /v1/pipelines", Namespace, ByAcl => pipelines::list_pipelines;
-    /// A pipeline with its counts. Needs DESCRIBE on its transactional id, `pipeline.NAME.engine`.
-    "GET /v1/pipeline", Namespace, ByAcl => pipelines::get_pipeline;
-    /// Creates a pipeline, or gives it a new version. The user becomes its owner, and needs the rights of its engine.
-    "PUT /v1/pipeline", Namespace, Operate("ApplyPipeline") => pipelines::apply_pipeline;
-    /// Deletes a pipeline with its instances. Its outputs stay. Needs WRITE on its transactional id, and DELETE on its topics.
-    "DELETE /v1/pipeline", Namespace, Operate("DeletePipeline") => pipelines::delete_pipeline;
-    /// Pauses a pipeline. Needs WRITE on its transactional id.
-    "POST /v1/pipeline-pause", Namespace, Operate("PausePipeline") => pipelines::pause_pipeline;
-    /// Resumes a pipeline. Needs WRITE on its transactional id.
-    "POST /v1/pipeline-resume", Namespace, Operate("ResumePipeline") => pipelines::resume_pipeline;
-    /// Running, then failed, then completed instances. Repeat it while `next` is set. Needs READ on the pipeline's state and history topics.
-    "GET /v1/pipeline-instances", Namespace, Search => pipelines::list_instances;
-    /// An instance with its history. Needs READ on the pipeline's state and history topics.
-    "GET /v1/pipeline-instance", Namespace, Search => pipelines::get_instance;
-    /// Runs failed instances again. Repeat it while `next` is set. Needs WRITE on the pipeline's transactional id, and READ and WRITE on its state topic.
-    "POST /v1/pipeline-retry", Namespace, Operate("RetryInstances") => pipelines::retry_instances;
-    /// Forgets failed instances. Repeat it while `next` is set. Needs the rights of a retry.
-    "POST /v1/pipeline-discard", Namespace, Operate("DiscardInstances") => pipelines::discard_instances;
-    /// The sources of ordered appends and the endpoints of steps that the user may describe. Repeat it while `next` is set.
-    "GET /v1/sources", Namespace, ByAcl => sources::list_sources;
-    /// One of them. Needs DESCRIBE on the transactional id of its name.
-    "GET /v1/source", Namespace, ByAcl => sources::get_source;
-    /// Forgets its position or its steps, and ends its holds. Needs WRITE on that id, or ALTER on the cluster.
-    "DELETE /v1/source", Namespace, Administer => sources::delete_source;
-    /// The links, without a request to their sources. Needs DESCRIBE on the cluster.
-    "GET /v1/links", WholeCluster, Confidential(Describe, "link") => links::list_links;
-    /// Creates a link once its source has answered. A repetition changes nothing. Needs ALTER on the cluster.
-    "POST /v1/links", WholeCluster, Confidential(Alter("CreateLink"), "link") => links::create_link;
-    /// The work that a link would do. It changes nothing. Needs ALTER on the cluster.
-    "POST /v1/link-plans", WholeCluster, Confidential(Alter("PlanLink"), "link") => links::plan_link;
-    /// Whether a link exists with this definition. It changes nothing, and asks no source. Needs ALTER on the cluster.
-    "POST /v1/link-comparisons", WholeCluster, Confidential(Alter("CompareLink"), "link") => links::compare_link;
-    /// A link with its topics and its present lag. Needs DESCRIBE on the cluster.
-    "GET /v1/links/{name}", WholeCluster, Confidential(Describe, "link") => links::get_link;
-    /// Deletes a link. Its mirrors stay read-only. Needs ALTER on the cluster.
-    "DELETE /v1/links/{name}", WholeCluster, Confidential(Alter("DeleteLink"), "link") => links::delete_link;
-    /// Pauses a link. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/pause", WholeCluster, Confidential(Alter("PauseLink"), "link") => links::pause_link;
-    /// Resumes a link. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/resume", WholeCluster, Confidential(Alter("ResumeLink"), "link") => links::resume_link;
-    /// One attempt to make mirrors writable without a loss. Repeat it while `waiting_for` is set. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/promote", WholeCluster, Confidential(Alter("PromoteLink"), "link") => links::promote_link;
-    /// Makes mirrors writable without a request to the source. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/failover", WholeCluster, Confidential(Alter("FailOverLink"), "link") => links::fail_over_link;
-    /// One step of the comparison of mirrors with their source. Repeat it while `next` is set. Needs ALTER on the cluster.
-    "POST /v1/links/{name}/verify", WholeCluster, Confidential(Alter("VerifyLink"), "link") => links::verify_link;
 }

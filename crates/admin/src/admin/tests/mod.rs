@@ -11,7 +11,7 @@ use crate::limits::ADMIN_CONNECTIONS_MAX;
 async fn start() -> Admin {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     let listener = ottla_env::net::listen(any).unwrap();
-    Admin::start((listener, None), AdminSecurity::default(), Metrics::new()).unwrap()
+    Admin::start((listener, None), AdminSecurity::default(), Metrics::new(), Vec::new()).unwrap()
 }
 
 async fn ask(admin: &Admin, path: &str) -> String {
@@ -41,7 +41,8 @@ async fn a_node_is_unready_for_its_own_faults_and_not_for_those_of_the_store() {
     let metrics = Metrics::new();
     let listener = ottla_env::net::listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let admin =
-        Admin::start((listener, None), AdminSecurity::default(), Arc::clone(&metrics)).unwrap();
+        Admin::start((listener, None), AdminSecurity::default(), Arc::clone(&metrics), Vec::new())
+            .unwrap();
     admin.set_phase(Phase::Ready);
     for kind in [FaultKind::StoreUnreachable, FaultKind::BucketUnproven, FaultKind::ArchiveBehind] {
         metrics.faults.begin(kind, "");

@@ -98,7 +98,8 @@ impl SecuredAdmin {
             values: [(ClientSeries::new("sent", [("topic", "wages")].into_iter()), 1.0)].into(),
         });
         let listen = || net::listen(([127, 0, 0, 1], 0).into()).unwrap();
-        let admin = Admin::start((listen(), Some(listen())), security.clone(), metrics).unwrap();
+        let admin = Admin::start((listen(), Some(listen())), security.clone(), metrics, Vec::new())
+            .unwrap();
         Self { admin, security, authority, own }
     }
 
@@ -284,7 +285,7 @@ fn the_realm_has_only_the_beginning_of_the_cluster_id() {
 async fn only_the_ways_to_log_in_are_open_in_the_api() {
     let (node, mut open) = (SecuredAdmin::start(), Vec::new());
     let viewer = node.authority.client("viewer");
-    for (path, methods) in openapi()["paths"].as_object().unwrap() {
+    for (path, methods) in crate::admin::api::openapi(&[])["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {
             let line = format!("{} {path}", method.to_uppercase());
             let monitoring = net::connect(node.admin.monitoring_address().unwrap()).await.unwrap();
@@ -295,14 +296,9 @@ async fn only_the_ways_to_log_in_are_open_in_the_api() {
         }
     }
     assert_eq!(open, ["GET /v1/login", "GET /v1/oidc", "POST /v1/oidc", "GET /v1/openapi.json"]);
-    for line in [
-        "PUT /v1/log-filter",
-        "GET /v1/diagnostics",
-        "POST /v1/cut",
-        "DELETE /v1/cut?cut=a",
-        "POST /v1/link-plans",
-        "POST /v1/links/a/verify",
-    ] {
+    for line in
+        ["PUT /v1/log-filter", "GET /v1/diagnostics", "POST /v1/cut", "DELETE /v1/cut?cut=a"]
+    {
         assert_eq!(outcome(&node.over_https(Some(&viewer), line, "").await), "403", "{line}");
     }
 }
@@ -325,7 +321,7 @@ async fn an_admin_port_without_logins_is_no_way_around_security_or_to_remote_cha
     ] {
         let security = AdminSecurity { is_audited, has_console: true, ..Default::default() };
         let listener = net::listen(([127, 0, 0, 1], 0).into()).unwrap();
-        let admin = Admin::start((listener, None), security, Metrics::new()).unwrap();
+        let admin = Admin::start((listener, None), security, Metrics::new(), Vec::new()).unwrap();
         let answer = exchange(net::connect(admin.address()).await.unwrap(), line, headers).await;
         assert!(answer.contains(words), "{line}: {answer}");
     }

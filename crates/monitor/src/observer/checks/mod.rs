@@ -3,15 +3,13 @@
 mod clients;
 mod consumers;
 mod failures;
-mod links;
 mod namespaces;
 mod nodes;
-mod pipelines;
 mod storage;
 mod tables;
 
 pub use self::clients::is_notable;
-use super::{Observation, ObserverOptions};
+use super::{Observation, ObserverOptions, features};
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
 
@@ -27,17 +25,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::deletions(seen).into_iter().collect(),
         storage::purge(seen).into_iter().collect(),
         tables::crowded(seen),
-        links::each(seen, links::failing),
-        links::each(seen, links::stopped),
-        links::each(seen, links::deleted),
-        links::each(seen, links::incomplete),
-        links::each(seen, links::lagging),
-        seen.copies.tables.findings(seen.time_ms),
-        pipelines::failing(seen, options),
-        pipelines::losing_records(seen),
-        pipelines::stages_without_workers(seen, options),
-        pipelines::with_failed_instances(seen),
-        seen.copies.steps.clone(),
+        seen.added.steps.clone(),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         namespaces::at_hard_limits(seen),
@@ -56,5 +44,6 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         clients::costly_producers(seen).into_iter().collect(),
         clients::tiny_batches(seen).into_iter().collect(),
     ];
-    by_check.into_iter().flat_map(|found| found.into_iter().take(FINDINGS_PER_ID_MAX)).collect()
+    let own = by_check.into_iter().flat_map(|found| found.into_iter().take(FINDINGS_PER_ID_MAX));
+    own.chain(features::findings(&seen.added.features, options, seen.time_ms)).collect()
 }

@@ -36,7 +36,8 @@ pub async fn prepare(settings: &SettingArgs, args: &PrepareArgs) -> Result<Strin
     if config.object_store.url.is_none() {
         return Ok("the data directory holds the objects too; nothing to prepare\n".to_owned());
     }
-    let options = NodeOptions::new(&config).map_err(anyhow::Error::from)?;
+    let options = NodeOptions::new(&config, ottla_library::features::FEATURES)
+        .map_err(anyhow::Error::from)?;
     let random = Random::system();
     let directory = new_directory(&config)?;
     let transport = node_transport(&config).map_err(anyhow::Error::from)?;

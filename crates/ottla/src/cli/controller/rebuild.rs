@@ -58,7 +58,8 @@ pub async fn restore_in_place(
         require_one_store(&config, from)?;
         config.object_store.url = Some(from.clone());
     }
-    let options = NodeOptions::new(&config).map_err(anyhow::Error::from)?;
+    let options = NodeOptions::new(&config, ottla_library::features::FEATURES)
+        .map_err(anyhow::Error::from)?;
     let (directory, random) = (new_directory(&config)?, Random::system());
     // A directory that is created now would have no archive.
     let (from, _) = open_store(&config, None, &random, true)?;

@@ -11,6 +11,9 @@ use std::path::Path;
 use clap::Command;
 use cli_page::cli_page;
 use ottla_client::failure::Failure;
+use ottla_config::Sources;
+use ottla_library::features::FEATURES;
+use ottla_node::NodeOptions;
 use ottla_telemetry::metrics::ClusterMetrics;
 use ottla_telemetry::{MetricInfo, Metrics};
 
@@ -33,10 +36,15 @@ fn pages(root: Command) -> Vec<(&'static str, String)> {
         ("cli.md", cli_page(root)),
     ]
     .map(|(name, page)| (name, with_notice(&page)));
-    pages
-        .into_iter()
-        .chain([("openapi.json", format!("{:#}\n", ottla_admin::api::openapi()))])
-        .collect()
+    pages.into_iter().chain([("openapi.json", format!("{:#}\n", openapi()))]).collect()
+}
+
+/// The description of the admin API with all features.
+fn openapi() -> serde_json::Value {
+    let config = Sources::default().load().expect("the defaults are valid").config;
+    let options = NodeOptions::new(&config, FEATURES).expect("the defaults fit together");
+    let features: Vec<_> = options.features.iter().map(|feature| feature.admin()).collect();
+    ottla_admin::api::openapi(&features)
 }
 
 /// Adds the origin of a page below its heading.

@@ -56,7 +56,7 @@ async fn write(service: Service) {
 impl World {
     fn grow_through_kills(&mut self) -> Result<(), Violation> {
         for server in &mut self.servers {
-            server.add_job_kind(ottla_node::growth_kind);
+            server.add_job_kind(ottla_growth::GROWTH_JOB_KIND);
         }
         self.begin()?;
         self.client().set_idle(true);

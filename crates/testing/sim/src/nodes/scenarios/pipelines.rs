@@ -110,7 +110,7 @@ fn definition() -> PipelineDefinition {
 }
 
 fn run(world: &mut World, faults: &[EngineFault]) -> Result<(), Violation> {
-    let mut sites = Sites::start(world, ottla_node::pipeline_kind)?;
+    let mut sites = Sites::start(world, ottla_pipelines::PIPELINE_KIND)?;
     let notes = SharedNotes::default();
     sites.add_orders()?;
     let apply = |service: Service| async move {

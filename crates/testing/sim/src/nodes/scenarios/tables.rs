@@ -27,7 +27,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 const FREEZE_MS: u64 = 20_000;
 
 fn write_through_faults(world: &mut World) -> Result<(), Violation> {
-    let mut sites = Sites::start(world, ottla_node::table_kind)?;
+    let mut sites = Sites::start(world, ottla_control_api::TABLE_JOB_KIND)?;
     let mut is_stopped = sites.write(EAST);
     sites.pass(3_000)?;
     configure(&mut sites, "ottla.iceberg.lag.ms", "1000")?;

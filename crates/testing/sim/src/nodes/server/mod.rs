@@ -160,7 +160,8 @@ impl Server {
         if let Some(bytes) = place.produce_budget {
             config.produce.budget_bytes = bytes;
         }
-        let mut options = NodeOptions::new(&config).expect("the settings fit together");
+        let mut options = NodeOptions::new(&config, ottla_library::features::FEATURES)
+            .expect("the settings fit together");
         // The simulated store replaces this client. With keys and an endpoint, opening it reads no AWS profile.
         options.store.s3.endpoint = Some("http://127.0.0.1:9".to_owned());
         options.store.s3.allow_http = true;
@@ -174,7 +175,7 @@ impl Server {
             options.broker.listeners.iter_mut().for_each(|listener| listener.is_balanced = false);
         }
         // The scenarios that need them add them.
-        options.jobs.stored_kinds.clear();
+        options.features.only_job_kinds = Some(Vec::new());
         options.controller.snapshot_entries = place.snapshot_entries;
         options.bounds.archive_tail_pieces_max = place.archive_tail_pieces_max;
         let bare =
@@ -334,8 +335,13 @@ impl Server {
     }
 
     /// From its next start on, the node runs the stored jobs of this kind.
-    pub fn add_job_kind(&mut self, kind: ottla_node::StoredKind) {
-        self.options.jobs.stored_kinds.push(kind);
+    pub fn add_job_kind(&mut self, kind: &'static str) {
+        self.options.features.only_job_kinds.get_or_insert_default().push(kind);
+    }
+
+    /// From its next start on, the node has this feature too.
+    pub fn add_feature(&mut self, feature: impl ottla_node::Feature + 'static) {
+        self.options.features.add(Arc::new(feature));
     }
 
     /// Accepts the loss of the log up to an entry, or none, from the next start on.

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ottla_control_api::{LINK_JOB_KIND, TABLE_JOB_KIND};
 use ottla_control_plane::state::State;
 use ottla_env::{Clock, Random};
+use ottla_growth::GROWTH_JOB_KIND;
 use ottla_model::TimestampMs;
-use ottla_node::{growth_kind, link_kind, pipeline_kind, table_kind};
+use ottla_pipelines::PIPELINE_KIND;
 use ottla_simulated_system::heap::{HeapOwner, allocate_for};
 use ottla_simulated_system::set_uptime;
 use tokio::sync::oneshot;
@@ -134,7 +136,7 @@ impl SoakCluster {
                 Server::new(with_default_times(place), BEGIN, own, surroundings.clone());
             server.clock.clock = clock.clone();
             server.set_faults(&Faults::none());
-            for kind in [link_kind, growth_kind, pipeline_kind, table_kind] {
+            for kind in [LINK_JOB_KIND, GROWTH_JOB_KIND, PIPELINE_KIND, TABLE_JOB_KIND] {
                 server.add_job_kind(kind);
             }
             server

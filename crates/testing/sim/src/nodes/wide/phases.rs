@@ -44,9 +44,9 @@ impl WideWorld {
         let mut world = World::directed(seed, cluster::layout(plan.zone_brokers), trace, defect);
         world.owner.expect_inline();
         for server in &mut world.servers {
-            server.add_job_kind(ottla_node::link_kind);
-            server.add_job_kind(ottla_node::growth_kind);
-            server.add_job_kind(ottla_node::pipeline_kind);
+            server.add_job_kind(ottla_control_api::LINK_JOB_KIND);
+            server.add_job_kind(ottla_growth::GROWTH_JOB_KIND);
+            server.add_job_kind(ottla_pipelines::PIPELINE_KIND);
         }
         Self { world, plan, meter: WorkMeter::default(), phase: WidePhase::Start }
     }

@@ -41,7 +41,9 @@ fn options() -> NodeOptions {
         environment: [("OTTLA__CONTROLLER__BUCKET_ONLY".into(), "true".into())].into(),
         ..Sources::default()
     };
-    let mut options = NodeOptions::new(&sources.load().unwrap().config).unwrap();
+    let mut options =
+        NodeOptions::new(&sources.load().unwrap().config, ottla_library::features::FEATURES)
+            .unwrap();
     options.has_rpc_listener = false;
     options.operator.admin_listen = None;
     options.broker.listeners.clear();

@@ -19,7 +19,6 @@ use ottla_links::{LinkDefinition, LinkSecret, LinkSettings, Links};
 use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ProducerId};
 use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
 use ottla_service::{Caller, IsolationLevel, Service, ServiceError};
-use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::PlainBatch;
 
@@ -57,7 +56,7 @@ pub(super) struct ReadLog {
 }
 
 fn copy_through_faults(world: &mut World) -> Result<(), Violation> {
-    let mut sites = Sites::start(world, ottla_node::link_kind)?;
+    let mut sites = Sites::start(world, ottla_control_api::LINK_JOB_KIND)?;
     sites.link(EAST, WEST, false)?;
     let mut is_stopped = sites.write(EAST);
     for victim in [Some(0), Some(3), None] {
@@ -82,7 +81,7 @@ fn copy_through_faults(world: &mut World) -> Result<(), Violation> {
 }
 
 fn fail_over_and_back(world: &mut World) -> Result<(), Violation> {
-    let mut sites = Sites::start(world, ottla_node::link_kind)?;
+    let mut sites = Sites::start(world, ottla_control_api::LINK_JOB_KIND)?;
     let is_stopped = sites.write(EAST);
     sites.link(EAST, WEST, false)?;
     sites.pass(12_000)?;

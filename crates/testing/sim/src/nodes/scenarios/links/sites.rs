@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use ottla_env::Random;
-use ottla_node::StoredKind;
 use ottla_service::Service;
 use tokio::sync::oneshot;
 
@@ -30,7 +29,7 @@ pub struct Sites<'a> {
 }
 
 impl<'a> Sites<'a> {
-    pub fn start(world: &'a mut World, jobs: StoredKind) -> Result<Self, Violation> {
+    pub fn start(world: &'a mut World, jobs: &'static str) -> Result<Self, Violation> {
         world.servers.iter_mut().for_each(|server| server.is_wanted = false);
         world.client().disconnect_producers();
         let mut servers = Vec::new();

@@ -23,18 +23,29 @@ impl Drop for Compactor {
     }
 }
 
+#[derive(Debug)]
+struct Counting;
+
+impl ottla_node::Feature for Counting {
+    fn job(&self, _: &ottla_node::JobSurroundings) -> Option<ottla_jobs::JobKind> {
+        Some(counting_job::kind())
+    }
+}
+
 /// Runs until the test has ended, which closes its standard input.
 async fn run_compactor(place: &str) {
     let [id, controller, store] = place.splitn(3, ' ').collect::<Vec<_>>()[..] else {
         panic!("{place}")
     };
-    let mut options = options(&[
-        ("roles", "compactor"),
-        ("node-id", id),
-        ("controllers", controller),
-        ("object-store", store),
-    ]);
-    options.jobs.stored_kinds.push(|_| Some(counting_job::kind()));
+    let options = super::options_with(
+        &[|_, _| Ok(std::sync::Arc::new(Counting))],
+        &[
+            ("roles", "compactor"),
+            ("node-id", id),
+            ("controllers", controller),
+            ("object-store", store),
+        ],
+    );
     let _node = start(&options).await;
     ottla_env::spawn_blocking(|| std::io::stdin().lines().count()).await.unwrap();
 }

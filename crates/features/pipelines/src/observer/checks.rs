@@ -1,16 +1,21 @@
 //! Checks of pipelines. A paused one has no findings.
 
 use ottla_model::{counted, printable};
+use ottla_monitor::health::Finding;
+use ottla_monitor::observer::{ObserverOptions, seconds_since};
 
-use crate::health::Finding;
+use super::{ObservedPipeline, ObservedPipelines};
+use crate::PipelineNames;
 use crate::limits::PIPELINE_LOSS_REPORTED;
-use crate::observer::pipelines::ObservedPipeline;
-use crate::observer::{Observation, ObserverOptions, seconds_since};
 
-pub(super) fn failing(seen: &Observation, options: &ObserverOptions) -> Vec<Finding> {
+pub(super) fn failing(
+    seen: &ObservedPipelines,
+    options: &ObserverOptions,
+    now_ms: i64,
+) -> Vec<Finding> {
     let found = unpaused(seen).filter_map(|pipeline| {
         let error = pipeline.error()?;
-        let seconds = seconds_since(pipeline.failing_since_ms, seen.time_ms);
+        let seconds = seconds_since(pipeline.failing_since_ms, now_ms);
         let message = format!("{} has been failing for {seconds} s", title(pipeline));
         let remedy = "remove the cause; it continues by itself";
         (seconds.unsigned_abs() >= options.stall_time.as_secs()).then(|| {
@@ -22,10 +27,10 @@ pub(super) fn failing(seen: &Observation, options: &ObserverOptions) -> Vec<Find
     found.collect()
 }
 
-pub(super) fn losing_records(seen: &Observation) -> Vec<Finding> {
+pub(super) fn losing_records(seen: &ObservedPipelines, now_ms: i64) -> Vec<Finding> {
     let found = unpaused(seen).filter_map(|pipeline| {
         let loss = pipeline.figures.last_loss.as_ref()?;
-        let seconds = seconds_since(Some(loss.time), seen.time_ms);
+        let seconds = seconds_since(Some(loss.time), now_ms);
         let message = format!("records were deleted before {} read them", title(pipeline));
         let remedy = "produce them again if you can; add workers, or raise maxRunning";
         (seconds.unsigned_abs() < PIPELINE_LOSS_REPORTED.as_secs()).then(|| {
@@ -38,22 +43,23 @@ pub(super) fn losing_records(seen: &Observation) -> Vec<Finding> {
 }
 
 pub(super) fn stages_without_workers(
-    seen: &Observation,
+    seen: &ObservedPipelines,
     options: &ObserverOptions,
+    now_ms: i64,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     for pipeline in unpaused(seen) {
         for stage in &pipeline.figures.stages {
-            let seconds = pipeline.unserved_seconds(stage, seen.time_ms);
+            let seconds = pipeline.unserved_seconds(stage, now_ms);
             if seconds.unsigned_abs() < options.stall_time.as_secs() {
                 continue;
             }
             let name = printable(&stage.name);
             let message = format!("stage {name} of {} has tasks and no workers", title(pipeline));
             let evidence = format!(
-                "{} in topic pipeline.{}.{name}.tasks, and no sign of a worker for {seconds} s",
+                "{} in topic {}, and no sign of a worker for {seconds} s",
                 counted(stage.waiting.saturating_add(stage.working), "task"),
-                pipeline.name
+                PipelineNames(&pipeline.name).task_topic(&name)
             );
             let remedy = "start its workers, or pause the pipeline; the tasks wait for them";
             found.push(
@@ -66,7 +72,7 @@ pub(super) fn stages_without_workers(
     found
 }
 
-pub(super) fn with_failed_instances(seen: &Observation) -> Vec<Finding> {
+pub(super) fn with_failed_instances(seen: &ObservedPipelines) -> Vec<Finding> {
     let affected = unpaused(seen).filter(|pipeline| pipeline.figures.counts.failed > 0);
     let found = affected.map(|pipeline| {
         let failed = counted(pipeline.figures.counts.failed, "failed instance");
@@ -82,8 +88,8 @@ pub(super) fn with_failed_instances(seen: &Observation) -> Vec<Finding> {
     found.collect()
 }
 
-fn unpaused(seen: &Observation) -> impl Iterator<Item = &ObservedPipeline> {
-    seen.copies.pipelines.0.values().filter(|pipeline| !pipeline.is_paused)
+fn unpaused(seen: &ObservedPipelines) -> impl Iterator<Item = &ObservedPipeline> {
+    seen.0.values().filter(|pipeline| !pipeline.is_paused)
 }
 
 fn title(ObservedPipeline { namespace, name, .. }: &ObservedPipeline) -> String {

@@ -1,17 +1,29 @@
-//! The sources of ordered appends, and the endpoints of steps: the transactional ids that own documents.
+//! The admin API for the sources of ordered appends, and the endpoints of steps: the transactional ids that own documents.
 
 use std::ops::Range;
 
-use axum::http::StatusCode;
-use ottla_appends::{SOURCE_KEY, SOURCE_KIND, listed_summary};
+use ottla_admin::api::ApiRight::{Administer, ByAcl};
+use ottla_admin::api::{ApiCall, ApiError, ApiResult, NoFields, StatusCode};
+use ottla_admin::api_operations;
 use ottla_model::varint;
 use ottla_service::owned::{OwnerQuery, OwnerSummary};
 use ottla_service::owned::{PIPELINE_KIND, STEP_HEAD_KEY, STEP_INPUT_KIND};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::operation::NoFields;
-use super::{ApiCall, ApiError, ApiResult};
+use crate::{SOURCE_KEY, SOURCE_KIND, listed_summary};
+
+api_operations! {
+    /// The sources of ordered appends and the endpoints of steps that the user may describe. Repeat it while `next` is set.
+    "GET /v1/sources", Namespace, ByAcl => self::list_sources
+        as LIST_SOURCES: SourceCursor => SourceReportPage;
+    /// One of them. Needs DESCRIBE on the transactional id of its name.
+    "GET /v1/source", Namespace, ByAcl => self::get_source
+        as GET_SOURCE: NamedSource => SourceReport;
+    /// Forgets its position or its steps, and ends its holds. Needs WRITE on that id, or ALTER on the cluster.
+    "DELETE /v1/source", Namespace, Administer => self::delete_source
+        as DELETE_SOURCE: NamedSource => NoFields;
+}
 
 /// The first byte of an endpoint's head (`docs/formats/steps.md`).
 const STEP_HEAD_VERSION: u8 = 1;
@@ -49,18 +61,20 @@ pub struct SourceReportPage {
     pub next: Option<String>,
 }
 
-#[derive(Default, Deserialize, JsonSchema)]
+/// The start of a page of sources.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct SourceCursor {
+pub struct SourceCursor {
     /// The `next` of the page before.
-    after: String,
+    pub after: String,
 }
 
-#[derive(Deserialize, JsonSchema)]
+/// One source or endpoint.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NamedSource {
+pub struct NamedSource {
     /// The name of a source or an endpoint.
-    source: String,
+    pub source: String,
 }
 
 impl From<OwnerSummary> for SourceReport {
@@ -80,17 +94,14 @@ impl From<OwnerSummary> for SourceReport {
     }
 }
 
-pub(super) async fn list_sources(
-    call: &ApiCall,
-    cursor: SourceCursor,
-) -> ApiResult<SourceReportPage> {
+async fn list_sources(call: &ApiCall, cursor: SourceCursor) -> ApiResult<SourceReportPage> {
     let owners = owners_after(call, cursor.after).await?;
     let next = owners.last().map(|last| last.id.clone());
     let sources = owners.into_iter().filter(|owner| *owner.kind != *PIPELINE_KIND);
     Ok(SourceReportPage { items: sources.map(SourceReport::from).collect(), next })
 }
 
-pub(super) async fn get_source(call: &ApiCall, named: NamedSource) -> ApiResult<SourceReport> {
+async fn get_source(call: &ApiCall, named: NamedSource) -> ApiResult<SourceReport> {
     let missing = || {
         let message = "no such source or endpoint that you may describe; see `ottla source list`";
         ApiError::new(StatusCode::NOT_FOUND, message)
@@ -113,7 +124,7 @@ fn steps_of_head(head: &[u8]) -> Option<Range<u64>> {
     Some(first..first.checked_add(varint::take(&mut rest)?)?)
 }
 
-pub(super) async fn delete_source(call: &ApiCall, named: NamedSource) -> ApiResult<NoFields> {
+async fn delete_source(call: &ApiCall, named: NamedSource) -> ApiResult<NoFields> {
     // Refuses the id of a pipeline.
     find(call, &named.source).await?;
     let (service, caller) = call.caller()?;

@@ -3,7 +3,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
+use async_trait::async_trait;
 use ottla_control_api::topic_configs::{TABLE_LAG, TableMode, number};
 use ottla_control_api::view::ClusterView;
 use ottla_control_api::{
@@ -13,10 +16,12 @@ use ottla_control_api::{
 use ottla_format::command::DocumentRange;
 use ottla_format::hold::RecordHold;
 use ottla_model::{Offset, printable};
-use ottla_telemetry::metrics::TableMetrics;
+use ottla_monitor::health::Finding;
+use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions};
+use ottla_telemetry::metrics::ClusterMetrics;
 
-use crate::health::Finding;
-use crate::limits::TABLE_LAG_GRACE;
+/// A table is behind when a record has waited so much longer than `ottla.iceberg.lag.ms`.
+const TABLE_LAG_GRACE: Duration = Duration::from_secs(300);
 
 /// The table of a topic with a table mode.
 #[derive(Clone, Debug, Default)]
@@ -90,7 +95,7 @@ impl ObservedTables {
         }
     }
 
-    pub fn findings(&self, now_ms: i64) -> Vec<Finding> {
+    fn problems(&self, now_ms: i64) -> Vec<Finding> {
         let mut failing = Vec::new();
         let mut lagging = Vec::new();
         let mut incomplete = Vec::new();
@@ -146,13 +151,27 @@ impl ObservedTables {
             })
             .collect()
     }
+}
 
-    /// The series of so many tables, those with the longest lag first.
-    pub fn add_series(&self, metrics: &TableMetrics, now_ms: i64, tables_max: usize) {
+#[async_trait]
+impl ObservedFeature for ObservedTables {
+    async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
+        let mut tables = Self::survey(survey.control, survey.view).await?;
+        tables.follow(self, survey.time_ms);
+        Ok(Arc::new(tables))
+    }
+
+    fn findings(&self, _: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
+        self.problems(now_ms)
+    }
+
+    /// Within the limit of topics, the tables with the longest lag have series.
+    fn add_series(&self, metrics: &ClusterMetrics, options: &ObserverOptions, now_ms: i64) {
+        let metrics = &metrics.tables;
         let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         let mut tables: Vec<_> = self.0.iter().collect();
         tables.sort_by_key(|(_, table)| Reverse(table.lag_ms(now_ms)));
-        for (name, table) in tables.into_iter().take(tables_max) {
+        for (name, table) in tables.into_iter().take(options.topics_max) {
             metrics.lag.with([name]).set(gauge(table.lag_records));
             metrics.lag_seconds.with([name]).set(table.lag_ms(now_ms) / 1_000);
             metrics.error_rows.with([name]).set(gauge(table.status.error_rows.unwrap_or(0)));
@@ -175,7 +194,7 @@ mod tests {
             next.follow(&seen, end as i64 * 1_000);
             seen = next;
         }
-        seen.findings(3_600_000).into_iter().map(|finding| finding.id).collect()
+        seen.problems(3_600_000).into_iter().map(|finding| finding.id).collect()
     }
 
     #[test]

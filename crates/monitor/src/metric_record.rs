@@ -81,13 +81,14 @@ impl MetricRecord {
         points
     }
 
-    pub(crate) fn name(&self) -> &str {
+    /// The name of its metric.
+    pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The namespace of the series, and the series under the names of that namespace. `None` if it has names of two, as
     /// the lag in a shared topic does.
-    pub(crate) fn into_local(mut self) -> Option<(NamespaceName, Self)> {
+    pub fn into_local(mut self) -> Option<(NamespaceName, Self)> {
         let mut owners = BTreeSet::new();
         for label in NAME_LABELS {
             if let Some(stored) = self.labels.get_mut(label) {

@@ -1,22 +1,22 @@
 //! Checks of links. A paused link has no findings, and neither has one whose topics are switched.
 
 use ottla_model::printable;
+use ottla_monitor::health::Finding;
+use ottla_monitor::observer::seconds_since;
 
-use crate::health::Finding;
+use super::{LinkJobState, ObservedLink, ObservedLinks};
 use crate::limits::{LINK_LAG_MAX, LINK_UNASSIGNED_MAX};
-use crate::observer::links::{LinkJobState, ObservedLink};
-use crate::observer::{Observation, seconds_since};
 
-type LinkCheck = fn(&str, &ObservedLink, i64) -> Option<Finding>;
-
-/// The findings of one check.
-pub(super) fn each(seen: &Observation, check: LinkCheck) -> Vec<Finding> {
-    let watched =
-        seen.copies.links.by_name.iter().filter(|(_, link)| link.job != LinkJobState::Paused);
-    watched.filter_map(|(name, link)| check(name, link, seen.time_ms)).collect()
+pub(super) fn all(links: &ObservedLinks, now_ms: i64) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for check in [failing, stopped, deleted, incomplete, lagging] {
+        let watched = links.by_name.iter().filter(|(_, link)| link.job != LinkJobState::Paused);
+        found.extend(watched.filter_map(|(name, link)| check(name, link, now_ms)));
+    }
+    found
 }
 
-pub(super) fn failing(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Finding> {
+fn failing(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Finding> {
     let seconds = seconds_since(link.down_since_ms, now_ms).unsigned_abs();
     let is_unassigned =
         link.job == LinkJobState::Unassigned && seconds >= LINK_UNASSIGNED_MAX.as_secs();
@@ -27,7 +27,7 @@ pub(super) fn failing(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Fi
     Some(finding.with_evidence([reason]))
 }
 
-pub(super) fn stopped(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
+fn stopped(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
     let problem = match link.stopped.len() {
         _ if link.job == LinkJobState::Deleted => return None,
         0 => return None,
@@ -40,7 +40,7 @@ pub(super) fn stopped(name: &str, link: &ObservedLink, _: i64) -> Option<Finding
     Some(about("link_topic_stopped", name, &problem, remedy).with_evidence(evidence))
 }
 
-pub(super) fn deleted(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Finding> {
+fn deleted(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Finding> {
     // A link that is replaced is missing for a moment, so one observation proves nothing.
     if link.job != LinkJobState::Deleted || link.down_since_ms? == now_ms {
         return None;
@@ -51,7 +51,7 @@ pub(super) fn deleted(name: &str, link: &ObservedLink, now_ms: i64) -> Option<Fi
     Some(Finding::new("link_deleted", None, message, remedy).with_evidence(evidence))
 }
 
-pub(super) fn lagging(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
+fn lagging(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
     let seconds = link.health.lag_ms / 1_000;
     if seconds < LINK_LAG_MAX.as_secs() || link.error().is_some() {
         return None;
@@ -64,7 +64,7 @@ pub(super) fn lagging(name: &str, link: &ObservedLink, _: i64) -> Option<Finding
     Some(about("link_lagging", name, "is behind its source", remedy).with_evidence([evidence]))
 }
 
-pub(super) fn incomplete(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
+fn incomplete(name: &str, link: &ObservedLink, _: i64) -> Option<Finding> {
     let problems = &link.health.problems;
     let remedy = "resolve each problem, or exclude its subject from the link";
     (!problems.is_empty()).then(|| {
@@ -85,21 +85,17 @@ mod tests {
     use ottla_control_api::LinkHealth;
 
     use super::*;
-    use crate::observer::checks::all;
-    use crate::observer::links::ObservedLinks;
-    use crate::observer::tests::options;
 
     /// The ids of the findings of two observations, of which the second is so many seconds later.
     fn ids(link: impl Fn() -> ObservedLink, seconds: i64) -> Vec<String> {
-        let mut seen = Observation::default();
+        let mut seen = ObservedLinks::default();
         for time_ms in [1_000, 1_000 + seconds * 1_000] {
             let by_name = [("east".to_owned(), link())].into();
             let mut links = ObservedLinks { by_name, ..Default::default() };
-            links.follow(&seen.copies.links, time_ms);
-            seen.time_ms = time_ms;
-            seen.copies.links = links;
+            links.follow(&seen, time_ms);
+            seen = links;
         }
-        all(&seen, &options()).into_iter().map(|finding| finding.id).collect()
+        all(&seen, 1_000 + seconds * 1_000).into_iter().map(|finding| finding.id).collect()
     }
 
     fn link(job: LinkJobState) -> ObservedLink {

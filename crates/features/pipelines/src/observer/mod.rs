@@ -2,63 +2,26 @@
 //!
 //! Only the engine knows whether a stage has workers, because those of a REST queue are members of no group.
 
-use std::collections::BTreeMap;
+mod checks;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use ottla_control_api::{CallError, ControlPlane, JobStatus, JobSummary, TypedCalls as _, queries};
 use ottla_model::NamespaceName;
+use ottla_monitor::health::Finding;
+use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions, seconds_since};
 use ottla_telemetry::metrics::{ClusterMetrics, PipelineGauges};
-use serde::Deserialize;
 
-use super::seconds_since;
-
-/// The kind of the jobs, and the parts of their names. `ottla_pipelines`, which is above this crate, defines them.
-const JOB_KIND: &str = "pipeline";
-const NAME_PREFIX: &str = "pipeline.";
-const ENGINE_SUFFIX: &str = ".engine";
-
-/// The checkpoint of a pipeline's job.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct PipelineFigures {
-    pub counts: InstanceFigures,
-    source_lag: i64,
-    source_error: Option<String>,
-    pub last_loss: Option<PipelineLoss>,
-    pub stages: Vec<StageFigures>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct InstanceFigures {
-    running: i64,
-    queued: i64,
-    pub failed: i64,
-    completed: i64,
-    lost: i64,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct PipelineLoss {
-    pub time: i64,
-    pub message: String,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct StageFigures {
-    pub name: String,
-    pub waiting: i64,
-    pub working: i64,
-    retrying: i64,
-    pub failed: i64,
-    unserved_since: Option<i64>,
-}
+use crate::reports::{EngineHealth, PipelineCounts, StageHealth};
+use crate::{PIPELINE_KIND, PipelineNames};
 
 #[derive(Debug, Default)]
 pub(super) struct ObservedPipeline {
     pub namespace: NamespaceName,
     pub name: String,
-    pub figures: PipelineFigures,
+    pub figures: EngineHealth,
     pub is_paused: bool,
     /// The reason why its engine should work and does not.
     pub outage: Option<String>,
@@ -75,7 +38,7 @@ pub(super) struct ObservedPipelines(pub BTreeMap<String, ObservedPipeline>);
 impl ObservedPipeline {
     fn of_job(JobStatus { entry, lease }: &JobStatus) -> Self {
         let (namespace, id) = NamespaceName::split(&entry.definition.name);
-        let name = id.strip_prefix(NAME_PREFIX).and_then(|rest| rest.strip_suffix(ENGINE_SUFFIX));
+        let name = PipelineNames::of_transactional_id(id).map(|names| names.0);
         let unassigned = lease.is_none().then_some("no broker runs its engine");
         let outage = entry.failure.as_deref().or(unassigned).filter(|_| !entry.is_paused);
         Self {
@@ -94,21 +57,22 @@ impl ObservedPipeline {
     }
 
     /// The time for which a stage has had tasks and no worker. The time of a pause or an outage does not count.
-    pub fn unserved_seconds(&self, stage: &StageFigures, now_ms: i64) -> i64 {
+    pub fn unserved_seconds(&self, stage: &StageHealth, now_ms: i64) -> i64 {
         let since = stage.unserved_since.and(stage.unserved_since.max(self.stopped_at_ms));
         seconds_since(since, now_ms)
     }
 
     fn add_series(&self, metrics: &PipelineGauges, now_ms: i64) {
+        let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         let labels @ [namespace, name] = [self.namespace.as_str(), self.name.as_str()];
-        let InstanceFigures { running, queued, failed, completed, lost } = self.figures.counts;
+        let PipelineCounts { running, queued, failed, completed, lost, .. } = self.figures.counts;
         for (state, count) in
             [("running", running), ("queued", queued), ("failed", failed), ("completed", completed)]
         {
-            metrics.instances.with([namespace, name, state]).set(count);
+            metrics.instances.with([namespace, name, state]).set(gauge(count));
         }
-        metrics.lost.with(labels).set(lost);
-        metrics.source_lag.with(labels).set(self.figures.source_lag);
+        metrics.lost.with(labels).set(gauge(lost));
+        metrics.source_lag.with(labels).set(gauge(self.figures.source_lag));
         metrics.paused.with(labels).set(self.is_paused.into());
         metrics.failing.with(labels).set(self.error().is_some().into());
         for stage in &self.figures.stages {
@@ -118,7 +82,7 @@ impl ObservedPipeline {
                 ("retrying", stage.retrying),
                 ("failed", stage.failed),
             ] {
-                metrics.tasks.with([namespace, name, &stage.name, state]).set(count);
+                metrics.tasks.with([namespace, name, &stage.name, state]).set(gauge(count));
             }
             let seconds = self.unserved_seconds(stage, now_ms);
             metrics.unserved_seconds.with([namespace, name, &stage.name]).set(seconds);
@@ -132,7 +96,7 @@ impl ObservedPipelines {
         jobs: &[JobSummary],
     ) -> Result<Self, CallError> {
         let mut pipelines = Self::default();
-        for listed in jobs.iter().filter(|listed| *listed.kind == *JOB_KIND) {
+        for listed in jobs.iter().filter(|listed| *listed.kind == *PIPELINE_KIND) {
             if let Some(status) = control.ask(queries::job(listed.job)).await? {
                 pipelines.0.insert(listed.name.to_string(), ObservedPipeline::of_job(&status));
             }
@@ -152,18 +116,39 @@ impl ObservedPipelines {
             };
         }
     }
+}
 
-    /// Whether a stored id is that of a stage's consumer group or share group. Workers use only one of the two, so the
-    /// other would seem stalled.
-    pub fn has_group(&self, id: &str) -> bool {
-        let stage = id.strip_suffix(".workers").or(id.strip_suffix(".queue"));
-        let pipeline =
-            stage.filter(|_| !self.0.is_empty()).and_then(|stage| stage.rsplit_once('.'));
-        pipeline.is_some_and(|(prefix, _)| self.0.contains_key(&format!("{prefix}{ENGINE_SUFFIX}")))
+#[async_trait]
+impl ObservedFeature for ObservedPipelines {
+    async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
+        let mut pipelines = Self::survey(survey.control, survey.jobs).await?;
+        pipelines.follow(self, survey.time_ms);
+        Ok(Arc::new(pipelines))
     }
 
-    /// The series of the pipelines whose stages fit into this number.
-    pub fn add_series(&self, metrics: &ClusterMetrics, now_ms: i64, mut stages_left: usize) {
+    fn findings(&self, options: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
+        [
+            checks::failing(self, options, now_ms),
+            checks::losing_records(self, now_ms),
+            checks::stages_without_workers(self, options, now_ms),
+            checks::with_failed_instances(self),
+        ]
+        .concat()
+    }
+
+    /// A stage has a consumer group and a share group. Workers use only one of the two, so the other would seem stalled.
+    fn watches_group(&self, id: &str) -> bool {
+        let (namespace, group) = NamespaceName::split(id);
+        let names =
+            PipelineNames::of_consumer_group(group).or(PipelineNames::of_share_group(group));
+        names.is_some_and(|names| {
+            self.0.contains_key(&format!("{}{}", namespace.prefix(), names.transactional_id()))
+        })
+    }
+
+    /// Only the pipelines whose stages fit into the limit of topics have series.
+    fn add_series(&self, metrics: &ClusterMetrics, options: &ObserverOptions, now_ms: i64) {
+        let mut stages_left = options.topics_max;
         for pipeline in self.0.values() {
             match stages_left.checked_sub(pipeline.figures.stages.len()) {
                 Some(rest) => {
@@ -205,10 +190,12 @@ mod tests {
     #[test]
     fn only_the_groups_of_existing_pipelines_are_theirs() {
         let seen = observed(false, &ObservedPipelines::default(), 0);
-        assert!(seen.has_group("pipeline.p.s.workers") && seen.has_group("pipeline.p.s.queue"));
+        assert!(
+            seen.watches_group("pipeline.p.s.workers") && seen.watches_group("pipeline.p.s.queue")
+        );
         for id in ["pipeline.q.s.workers", "pipeline.p.s.auditors", "~ottla~red~pipeline.p.s.queue"]
         {
-            assert!(!seen.has_group(id), "{id}");
+            assert!(!seen.watches_group(id), "{id}");
         }
     }
 }

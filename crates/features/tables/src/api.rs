@@ -1,14 +1,25 @@
-//! The Iceberg tables of topics.
+//! The operations of the admin API on the Iceberg tables of topics.
 
+use ottla_admin::api::ApiRight::{ByAcl, Change};
+use ottla_admin::api::{ApiCall, ApiList, ApiResult, ListQuery, NoFields};
+use ottla_admin::api_operations;
 use ottla_control_api::{ERROR_TABLE_SUFFIX, TABLE_NAMESPACE};
 use ottla_model::AclOperation;
 use ottla_service::DescribedTable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::list::{ApiList, ListQuery};
-use super::operation::NoFields;
-use super::{ApiCall, ApiResult};
+api_operations! {
+    /// The Iceberg tables whose topics the user may describe.
+    "GET /v1/tables", Namespace, ByAcl => self::list_tables
+        as LIST_TABLES: ListQuery => ApiList<TableReport>;
+    /// One table. Needs DESCRIBE on its topic.
+    "GET /v1/table", Namespace, ByAcl => self::get_table
+        as GET_TABLE: NamedTable => TableReport;
+    /// Drops a table with its files, and ends its topic's table mode. Needs DELETE and ALTER_CONFIGS on the topic.
+    "DELETE /v1/table", Namespace, Change => self::drop_table
+        as DROP_TABLE: NamedTable => NoFields;
+}
 
 /// The state of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -70,11 +81,12 @@ pub struct TableSize {
     pub bytes: u64,
 }
 
-#[derive(Deserialize, JsonSchema)]
+/// One table.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NamedTable {
+pub struct NamedTable {
     /// The name of the table's topic.
-    table: String,
+    pub table: String,
 }
 
 impl From<DescribedTable> for TableReport {
@@ -109,10 +121,7 @@ impl From<DescribedTable> for TableReport {
     }
 }
 
-pub(super) async fn list_tables(
-    call: &ApiCall,
-    query: ListQuery,
-) -> ApiResult<ApiList<TableReport>> {
+async fn list_tables(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<TableReport>> {
     let (service, caller) = call.caller()?;
     let search = query.search.to_lowercase();
     let tables = service.list_tables(&caller).await?.into_iter();
@@ -120,12 +129,12 @@ pub(super) async fn list_tables(
     Ok(ApiList::page(found.map(TableReport::from), query.skip, query.limit))
 }
 
-pub(super) async fn get_table(call: &ApiCall, named: NamedTable) -> ApiResult<TableReport> {
+async fn get_table(call: &ApiCall, named: NamedTable) -> ApiResult<TableReport> {
     let (service, caller) = call.caller()?;
     Ok(service.describe_table(&caller, AclOperation::Describe, &named.table).await?.into())
 }
 
-pub(super) async fn drop_table(call: &ApiCall, named: NamedTable) -> ApiResult<NoFields> {
+async fn drop_table(call: &ApiCall, named: NamedTable) -> ApiResult<NoFields> {
     let (service, caller) = call.caller()?;
     Box::pin(service.drop_table(&caller, &named.table)).await?;
     Ok(NoFields {})

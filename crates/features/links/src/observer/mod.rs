@@ -2,17 +2,20 @@
 //!
 //! The age of a checkpoint says nothing: an idle link renews it only every ten minutes.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod checks;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use ottla_control_api::view::{ClusterView, TopicInfo};
 use ottla_control_api::{
     CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, LinkHealth, MirrorConfigs,
     TypedCalls as _, queries,
 };
-use ottla_model::TopicId;
-use ottla_telemetry::metrics::JobMetrics;
-
-use super::seconds_since;
+use ottla_monitor::health::Finding;
+use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions, seconds_since};
+use ottla_telemetry::Metrics;
 
 /// The state of a link's job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,8 +47,8 @@ pub(super) struct ObservedLink {
 #[derive(Debug, Default)]
 pub(super) struct ObservedLinks {
     pub by_name: BTreeMap<String, ObservedLink>,
-    /// The mirrors of all links.
-    pub mirrors: BTreeSet<TopicId>,
+    /// Whether a link was created or deleted since the previous observation.
+    has_other_jobs: bool,
 }
 
 impl ObservedLink {
@@ -95,7 +98,6 @@ impl ObservedLinks {
         if let Some(reason) = topic.configs.get(MirrorConfigs::STOPPED) {
             link.stopped.insert(topic.name.to_string(), reason.clone());
         }
-        self.mirrors.insert(topic.id);
     }
 
     fn add_job(&mut self, JobStatus { entry, lease }: &JobStatus) {
@@ -120,17 +122,33 @@ impl ObservedLinks {
             let earlier = previous.by_name.get(name).and_then(|link| link.down_since_ms);
             link.down_since_ms = is_down.then(|| earlier.unwrap_or(time_ms));
         }
+        let earlier_names = previous.with_jobs().map(|(name, _)| name);
+        self.has_other_jobs = !self.with_jobs().map(|(name, _)| name).eq(earlier_names);
     }
 
     fn with_jobs(&self) -> impl Iterator<Item = (&String, &ObservedLink)> {
         self.by_name.iter().filter(|(_, link)| link.job != LinkJobState::Deleted)
     }
+}
 
-    pub fn set_gauges(&self, metrics: &JobMetrics, previous: &Self, now_ms: i64) {
+#[async_trait]
+impl ObservedFeature for ObservedLinks {
+    async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
+        let mut links = Self::survey(survey.control, survey.view, survey.jobs).await?;
+        links.follow(self, survey.time_ms);
+        Ok(Arc::new(links))
+    }
+
+    fn findings(&self, _: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
+        checks::all(self, now_ms)
+    }
+
+    fn set_gauges(&self, metrics: &Metrics, now_ms: i64) {
         // A scrape between the two steps misses the series, so they are cleared only for a reason.
-        if !self.with_jobs().map(|(name, _)| name).eq(previous.with_jobs().map(|(name, _)| name)) {
-            Self::clear_gauges(metrics);
+        if self.has_other_jobs {
+            self.clear_gauges(metrics);
         }
+        let metrics = metrics.jobs();
         for (name, link) in self.with_jobs() {
             let set = |value: i64| if link.is_switched() { 0 } else { value };
             let problems = usize::from(link.error().is_some())
@@ -144,7 +162,8 @@ impl ObservedLinks {
         }
     }
 
-    pub fn clear_gauges(metrics: &JobMetrics) {
+    fn clear_gauges(&self, metrics: &Metrics) {
+        let metrics = metrics.jobs();
         metrics.link_lag.clear();
         metrics.link_lag_seconds.clear();
         metrics.link_problems.clear();
@@ -155,7 +174,6 @@ impl ObservedLinks {
 #[cfg(test)]
 mod tests {
     use ottla_model::TimestampMs;
-    use ottla_telemetry::Metrics;
 
     use super::*;
 
@@ -170,17 +188,18 @@ mod tests {
         let lag_seconds = || metrics.jobs().link_lag_seconds.with(["east"]).get();
         let health = LinkHealth { contact: TimestampMs(1_000), ..LinkHealth::default() };
         let idle = links(LinkJobState::Running, health.clone());
-        idle.set_gauges(metrics.jobs(), &ObservedLinks::default(), 501_000);
+        idle.set_gauges(&metrics, 501_000);
         assert_eq!(lag_seconds(), 0);
 
         let health = LinkHealth { source_error: Some("refused".into()), ..health };
         let failing = links(LinkJobState::Running, health);
-        failing.set_gauges(metrics.jobs(), &idle, 501_000);
+        failing.set_gauges(&metrics, 501_000);
         assert_eq!(lag_seconds(), 500);
         assert_eq!(metrics.jobs().link_problems.with(["east"]).get(), 1);
 
-        let deleted = links(LinkJobState::Deleted, LinkHealth::default());
-        deleted.set_gauges(metrics.jobs(), &failing, 511_000);
+        let mut deleted = links(LinkJobState::Deleted, LinkHealth::default());
+        deleted.follow(&failing, 511_000);
+        deleted.set_gauges(&metrics, 511_000);
         assert!(!metrics.render().contains("link=\"east\""));
     }
 }

@@ -1,4 +1,4 @@
-//! Whole nodes, through the public interface of the crate.
+//! Whole nodes, with all features, through their public interface.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod jobs;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use ottla_config::Sources;
 use ottla_env::disk::MemoryDisk;
 use ottla_model::Principal;
-use ottla_node::{Node, NodeEnvironment, NodeOptions};
+use ottla_node::{FeatureMaker, Node, NodeEnvironment, NodeOptions};
 use ottla_service::records::{ConsumedRecord, GroupConsumer, NewRecord};
 use ottla_service::{
     Caller, ConfigEdit, ConfigResource, EditKind, NewTopic, OtherConfigs, ResourceKind, Service,
@@ -26,6 +26,10 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// The options of a node on free ports. Later flags replace earlier ones.
 fn options(flags: &[(&'static str, &str)]) -> NodeOptions {
+    options_with(ottla_library::features::FEATURES, flags)
+}
+
+fn options_with(features: &[FeatureMaker], flags: &[(&'static str, &str)]) -> NodeOptions {
     let defaults = [
         ("data-dir", "/data"),
         ("object-store", "memory:"),
@@ -35,7 +39,8 @@ fn options(flags: &[(&'static str, &str)]) -> NodeOptions {
     ];
     let kept = defaults.iter().filter(|(flag, _)| flags.iter().all(|(given, _)| given != flag));
     let flags = kept.chain(flags).map(|(flag, value)| (*flag, (*value).to_owned())).collect();
-    NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config).unwrap()
+    NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config, features)
+        .unwrap()
 }
 
 async fn start(options: &NodeOptions) -> Node {
