@@ -61,7 +61,7 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
         // Its end closes the instance, and a close joins it.
         "crates/library/src/instance.rs",
         // Before there is a node, and after.
-        "crates/ottla/src/output.rs",
+        "crates/cli-kit/src/output.rs",
         // Reads standard input, which may never end, until the command ends.
         "crates/ottla/src/cli/topic/produce.rs",
         "crates/ottla/src/run/mod.rs",

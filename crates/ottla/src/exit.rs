@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
+use ottla_cli_kit::output::printable;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_telemetry::logs;
-
-use crate::output::printable;
 
 /// All exit codes with their meanings.
 pub const EXIT_CODES: [(u8, &str); 8] = [

@@ -1,24 +1,15 @@
 //! `ottla`: the server and the operations command line in one binary.
 //!
 //! [`cli`] parses the commands and prints their results, and [`run`] runs a node. The work of commands is in
-//! `ottla-operations`, and their requests are in `ottla-client`.
+//! `ottla-operations`, their requests are in `ottla-client`, and their shared flags and output are in `ottla-cli-kit`.
 //!
 //! Results go to standard output, logs and errors to standard error. A failed command prints one
 //! line and has an exit code ([`exit`]).
 
 mod cli;
-
-mod connection;
-
-mod deadline;
 mod exit;
-mod output;
-mod profiles;
 mod program;
-mod progress;
-mod prompts;
 mod run;
-mod runtime;
 
 use std::process::ExitCode;
 

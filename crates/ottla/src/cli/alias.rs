@@ -1,17 +1,18 @@
 //! `ottla alias`: the second names of topics, through the admin listener of a broker.
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::{DeletionFlags, NodeArgs};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{OutputFormat, confirm, print_json, print_rows, printable};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::namespaces::AliasRow;
 use serde_json::json;
 
-use crate::cli::args::{DeletionFlags, NodeArgs};
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
 use crate::cli::namespace::admin_for_change;
-use crate::cli::topic::change::{cell, print_change};
-use crate::output::{OutputFormat, confirm, print_json, print_rows, printable};
-use crate::runtime::block_on;
+use crate::cli::topic::change::print_change;
 
 /// The examples in the help of `ottla alias`.
 pub const EXAMPLES: &[Examples] = &[

@@ -4,6 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, print, print_document, print_error, print_json_with, printable,
+    table,
+};
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::target::{NodeAddress, RegistryFlag};
 use ottla_client::address::broker_configs;
 use ottla_client::cluster::{ClusterClient, broker_addresses};
 use ottla_client::credentials::secrets::STANDARD_INPUT;
@@ -18,16 +27,7 @@ use ottla_operations::apply::{
 };
 use ottla_operations::links::LinkClient;
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::target::{NodeAddress, RegistryFlag};
 use crate::cli::topic::change::connect;
-use crate::output::{
-    OutputFormat, confirm, counted, print, print_document, print_error, print_json_with, printable,
-    table,
-};
-use crate::runtime::block_on;
 
 /// The examples in the help of both commands.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,14 +3,13 @@
 use clap::Subcommand;
 use ottla_admin::api::table::LIST_CLIENTS;
 use ottla_admin::api::{ClientList, ListQuery};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print_error, print_json_with, print_rows};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_monitor::activity::ConnectedClient;
 use ottla_monitor::client_failure::ClientFailure;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, human_bytes, print_error, print_json_with, print_rows};
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla client`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,11 +1,10 @@
 //! The report of a cluster, for `ottla cluster` and `ottla quorum`.
 
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::table;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
-
-use crate::cli::args::NodeArgs;
-use crate::output::table;
-use crate::runtime::block_on;
 
 /// Asks a node for the report.
 pub fn report_of(node: &NodeArgs) -> Result<ClusterReport, Failure> {

@@ -1,13 +1,13 @@
 //! `ottla config`: the settings of a node.
 
 use clap::Subcommand;
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{print, print_error, printable};
 use ottla_client::failure::Failure;
 use ottla_node::{MachineMemory, NodeOptions, fit_to_memory};
 use ottla_object_io::CloudAccess;
 
-use crate::cli::args::SettingArgs;
-use crate::cli::examples::Examples;
-use crate::output::{print, print_error, printable};
 use crate::run;
 
 /// The examples in the help of `ottla config`.

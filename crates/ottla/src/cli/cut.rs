@@ -3,6 +3,15 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, json_line, print, print_error, print_json, print_rows,
+};
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::cuts::{CutRow, CutTopicRow};
 use ottla_client::failure::Failure;
 use ottla_model::TimestampMs;
@@ -14,15 +23,7 @@ use ottla_operations::cuts::{
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::target::NodeAddress;
-use crate::cli::topic::change::{cell, print_change};
-use crate::output::{
-    OutputFormat, confirm, counted, json_line, print, print_error, print_json, print_rows,
-};
-use crate::runtime::block_on;
+use crate::cli::topic::change::print_change;
 
 /// The examples in the help of `ottla cut`.
 pub const EXAMPLES: &[Examples] = &[

@@ -2,16 +2,16 @@
 
 use ottla_admin::api::FindingsQuery;
 use ottla_admin::api::table::GET_FINDINGS;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, counted, print, print_json_with, printable};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_monitor::health::{Diagnosis, Finding, HealthVerdict, Severity};
 
-use crate::cli::args::NodeArgs;
 use crate::cli::cluster::no_answer;
-use crate::cli::examples::Examples;
-use crate::deadline::DEADLINE;
-use crate::output::{OutputFormat, counted, print, print_json_with, printable};
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla doctor`.
 pub const EXAMPLES: &[Examples] = &[("ottla doctor", &["ottla doctor", "ottla doctor -o json"])];

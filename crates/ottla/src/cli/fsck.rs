@@ -1,6 +1,10 @@
 //! `ottla fsck`: checks a cluster's objects, and repairs them on request.
 
 use clap::Args;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, print, print_json, printable};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_node::object_store;
 use ottla_operations::fsck::{
@@ -8,11 +12,7 @@ use ottla_operations::fsck::{
 };
 use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 
-use crate::cli::examples::Examples;
 use crate::cli::storage::with_access;
-use crate::cli::target::TargetArgs;
-use crate::output::{OutputFormat, confirm, print, print_json, printable};
-use crate::progress::with_progress;
 
 /// The examples in the help of `ottla fsck`.
 pub const EXAMPLES: &[Examples] = &[(

@@ -1,15 +1,17 @@
 //! The parts that `ottla merge` and `ottla sweep` share.
 
 use clap::Subcommand;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{
+    OutputFormat, human_bytes, print, print_error, print_json, print_rows,
+};
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_model::JobId;
 use ottla_operations::Intent;
 use ottla_operations::jobs::{NextObject, set_paused};
 use serde::Serialize;
 
-use crate::cli::change_report::ChangeReport;
 use crate::cli::storage::{StorageArgs, with_control};
-use crate::output::{OutputFormat, human_bytes, print, print_error, print_json, print_rows};
 
 /// The commands about any job.
 #[derive(Debug, Subcommand)]

@@ -1,16 +1,16 @@
 //! `ottla merge`: the job that rewrites small objects into large ones.
 
 use clap::Subcommand;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json, table};
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::Failure;
 use ottla_model::JobId;
 use ottla_operations::jobs::{MergeRun, merge_all, merge_plan, merge_status};
 use ottla_operations::{ControlAccess, Intent};
 
-use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::output::{OutputFormat, human_bytes, print, print_json, table};
-use crate::progress::with_progress;
 
 /// The examples in the help of `ottla merge`.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,9 +3,7 @@
 mod acl;
 mod alias;
 mod apply;
-mod args;
 mod bench;
-mod change_report;
 mod clients;
 mod cluster;
 mod cluster_report;
@@ -16,7 +14,6 @@ mod cut;
 mod debug;
 mod docs;
 mod doctor;
-mod examples;
 mod fsck;
 mod group;
 mod job;
@@ -38,7 +35,8 @@ mod source;
 mod storage;
 mod sweep;
 mod table;
-mod target;
+#[cfg(test)]
+mod target_tests;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -49,7 +47,6 @@ use std::path::PathBuf;
 
 use acl::AclCommand;
 use apply::{ApplyArgs, ExportArgs};
-use args::{NodeArgs, SettingArgs};
 use bench::BenchCommand;
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -60,7 +57,6 @@ use controller::ControllerCommand;
 use conventions::{in_parsing_order, timeout_of, with_conventions};
 use cut::CutCommand;
 use debug::DebugCommand;
-use examples::{Examples, with_examples};
 use fsck::CheckArgs;
 use group::GroupCommand;
 use link::LinkCommand;
@@ -68,6 +64,10 @@ use merge::MergeCommand;
 use node::NodeCommand;
 use object::StoredObjectCommand;
 use object_store::ObjectStoreCommand;
+use ottla_cli_kit::args::{NodeArgs, SettingArgs};
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::examples::{Examples, with_examples};
+use ottla_cli_kit::output::{print, print_bytes};
 use ottla_client::failure::Failure;
 use profile::ProfileCommand;
 use quorum::QuorumCommand;
@@ -78,8 +78,6 @@ use topic::TopicCommand;
 use txn::TxnCommand;
 use user::UserCommand;
 
-use crate::deadline::DEADLINE;
-use crate::output::{print, print_bytes};
 use crate::program;
 
 /// The examples of the commands that have no module.

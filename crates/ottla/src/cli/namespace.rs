@@ -3,6 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::{DeletionFlags, NodeArgs};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, print, print_error, print_json, print_rows, table,
+};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::Failure;
 use ottla_client::namespaces::{CountedNames, NamespaceInventory, NamespaceRow};
@@ -10,12 +18,7 @@ use ottla_control_api::namespace_limits::{check_name, stored_value};
 use ottla_model::NamespaceName;
 use serde_json::json;
 
-use crate::cli::args::{DeletionFlags, NodeArgs};
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::topic::change::{cell, print_change};
-use crate::output::{OutputFormat, confirm, print, print_error, print_json, print_rows, table};
-use crate::runtime::block_on;
+use crate::cli::topic::change::print_change;
 
 /// The names of each kind that a table shows. JSON has more.
 const SHOWN_NAMES_MAX: usize = 10;

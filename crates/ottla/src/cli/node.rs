@@ -3,6 +3,14 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration, wait_time};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::connection::context;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, print, print_json};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::kafka::KafkaClient;
@@ -13,15 +21,7 @@ use ottla_operations::progress;
 use ottla_service::is_virtual;
 use tokio::time::{Instant, timeout};
 
-use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{brokers_table, report_of};
-use crate::cli::examples::Examples;
-use crate::cli::target::NodeAddress;
-use crate::connection::context;
-use crate::output::{OutputFormat, confirm, print, print_json};
-use crate::progress::with_progress;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla node`.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,6 +3,10 @@
 use std::path::Path;
 
 use clap::Subcommand;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on_threads;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::Config;
 use ottla_operations::objects::{
@@ -10,11 +14,7 @@ use ottla_operations::objects::{
 };
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
-use crate::cli::examples::Examples;
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
-use crate::progress::with_progress;
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla object`.
 pub const EXAMPLES: &[Examples] = &[

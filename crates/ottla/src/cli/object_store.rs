@@ -2,15 +2,14 @@
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::deadline::DeadlineAlarm;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, print, print_error, print_json, table};
+use ottla_cli_kit::runtime::block_on_threads;
+use ottla_cli_kit::signals::Signals;
 use ottla_client::failure::Failure;
 use ottla_operations::store_check::{StoreProblem, StoreReport, check_store, clock_line};
-
-use crate::cli::args::SettingArgs;
-use crate::cli::examples::Examples;
-use crate::deadline::DeadlineAlarm;
-use crate::output::{OutputFormat, print, print_error, print_json, table};
-use crate::run::signals::Signals;
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla object-store`.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,6 +3,16 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::connection::context;
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::log_encoding;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json, print_rows, printable};
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::signals::Signals;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::cluster::broker_addresses;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::kafka::KafkaClient;
@@ -17,17 +27,6 @@ use ottla_outbox::{
 };
 use ottla_telemetry::logs;
 use tokio::time::Instant;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::cli::target::NodeAddress;
-use crate::cli::topic::change::cell;
-use crate::connection::context;
-use crate::deadline::DEADLINE;
-use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, printable};
-use crate::run::log_encoding;
-use crate::run::signals::Signals;
-use crate::runtime::block_on;
 
 /// The examples of these commands.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{OutputFormat, print_json, print_rows};
+use ottla_cli_kit::profiles::ProfileStore;
+use ottla_cli_kit::prompts::{TerminalPrompts, read_secret};
+use ottla_cli_kit::target::{ProfileFlags, RegistryFlag};
 use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
 use ottla_client::failure::Failure;
 use ottla_client::registry::RegistryUrl;
 use serde::Serialize;
-
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::target::{ProfileFlags, RegistryFlag};
-use crate::cli::topic::change::cell;
-use crate::output::{OutputFormat, print_json, print_rows};
-use crate::profiles::ProfileStore;
-use crate::prompts::{TerminalPrompts, read_secret};
 
 /// The examples in the help of `ottla profile`.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,6 +3,12 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{OutputFormat, print, print_json, printable, table};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::quotas::{
@@ -12,12 +18,7 @@ use ottla_client::quotas::{
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_operations::rule_flaws::{entity_flaw, entity_warning};
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::topic::change::{cell, connect, print_change};
-use crate::output::{OutputFormat, print, print_json, printable, table};
-use crate::runtime::block_on;
+use crate::cli::topic::change::{connect, print_change};
 
 /// The examples in the help of `ottla quota`.
 pub const EXAMPLES: &[Examples] = &[
@@ -157,7 +158,7 @@ async fn set(args: &SetQuotaArgs) -> Result<(), Failure> {
         return Err(Failure::of_usage(&format!("{target} would never match: {flaw}")));
     }
     if let Some(warning) = entity_warning(&row.entity).filter(|_| before.is_none()) {
-        crate::output::print_error(&warning);
+        ottla_cli_kit::output::print_error(&warning);
     }
     let is_set =
         |(name, value)| before.as_ref().and_then(|it| it.quotas.get::<String>(name)) == Some(value);

@@ -1,9 +1,9 @@
 //! `ottla server`: runs a node.
 
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::examples::Examples;
 use ottla_client::failure::Failure;
 
-use crate::cli::args::SettingArgs;
-use crate::cli::examples::Examples;
 use crate::run;
 
 /// The examples in the help of `ottla server`.

@@ -2,17 +2,16 @@
 
 use clap::{Args, Subcommand};
 use ottla_appends::api::{SourceReport, SourceReportPage};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, human_bytes, print_json, print_rows, quoted};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
 use serde::de::IgnoredAny;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, confirm, human_bytes, print_json, print_rows, quoted};
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla source`.
 pub const EXAMPLES: &[Examples] = &[

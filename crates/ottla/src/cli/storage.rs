@@ -2,13 +2,12 @@
 //!
 //! These commands work on a running cluster, and on the files of a stopped node.
 
+use ottla_cli_kit::output::OutputFormat;
+use ottla_cli_kit::runtime::block_on_threads;
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::Failure;
 use ottla_config::Config;
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
-
-use crate::cli::target::TargetArgs;
-use crate::output::OutputFormat;
-use crate::runtime::block_on_threads;
 
 /// The cluster, and the form of the output.
 #[derive(Clone, Debug, clap::Args)]

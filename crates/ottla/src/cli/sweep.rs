@@ -1,6 +1,10 @@
 //! `ottla sweep`: the job that deletes objects without live records.
 
 use clap::Subcommand;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::log_encoding;
+use ottla_cli_kit::output::{OutputFormat, confirm, human_bytes, print, print_json, table};
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::Failure;
 use ottla_model::JobId;
 use ottla_node::sweep_options;
@@ -10,12 +14,8 @@ use ottla_operations::jobs::{
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 use ottla_telemetry::logs;
 
-use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, table};
-use crate::progress::with_progress;
-use crate::run::log_encoding;
 
 /// The examples in the help of `ottla sweep`.
 pub const EXAMPLES: &[Examples] = &[

@@ -2,20 +2,19 @@
 
 use clap::{Args, Subcommand};
 use ottla_admin::api::ApiList;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, human_bytes, print, print_json, print_rows, printable, table,
+};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
 use ottla_tables::api::TableReport;
 use serde::de::IgnoredAny;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::output::{
-    OutputFormat, confirm, counted, human_bytes, print, print_json, print_rows, printable, table,
-};
-use crate::runtime::block_on;
 
 /// The tables in one response.
 const PAGE: usize = 10_000;

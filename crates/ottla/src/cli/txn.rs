@@ -1,6 +1,13 @@
 //! `ottla txn`: the transactions of a running cluster, over the Kafka protocol.
 
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, print, print_json, print_rows, printable,
+};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::transactions::{
@@ -8,12 +15,7 @@ use ottla_client::transactions::{
 };
 use ottla_env::Clock;
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
 use crate::cli::topic::change::connect;
-use crate::output::{OutputFormat, confirm, counted, print, print_json, print_rows, printable};
-use crate::runtime::block_on;
 
 const ACTION: &str = "abort";
 const UNCHANGED: &str = "nothing was aborted";

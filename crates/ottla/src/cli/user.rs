@@ -5,6 +5,14 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use ottla_admin::api::Revocation;
 use ottla_admin::api::table::REVOKE_USER;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, print_error, print_json, print_rows, printable,
+};
+use ottla_cli_kit::prompts::{ask, has_terminal, read_secret};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::failure::{Failure, FailureKind};
@@ -13,15 +21,7 @@ use ottla_client::users::{CredentialRow, LIST, delete_user, set_password, users}
 use ottla_model::ScramMechanism;
 use ottla_operations::rule_flaws::user_flaw;
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
 use crate::cli::topic::change::connect;
-use crate::output::{
-    OutputFormat, confirm, counted, json_line, print_error, print_json, print_rows, printable,
-};
-use crate::prompts::{ask, has_terminal, read_secret};
-use crate::runtime::block_on;
 
 const NEW_PASSWORD_VARIABLE: &str = "OTTLA_NEW_PASSWORD";
 

@@ -5,14 +5,16 @@
 //! where, and what to do.
 
 mod banner;
-pub mod signals;
 
 use std::ops::ControlFlow;
 
 use anyhow::Context as _;
 use banner::Banner;
+use ottla_cli_kit::output;
+use ottla_cli_kit::output::log_encoding;
+use ottla_cli_kit::signals::Signals;
 use ottla_client::failure::Failure;
-use ottla_config::{LoadedConfig, LogFormat, Role};
+use ottla_config::{LoadedConfig, Role};
 use ottla_model::ClusterId;
 use ottla_node::{
     BucketTurn, CheckedSettings, DRAIN_MAX, HttpApiKind, MachineMemory, Node, NodeEnd,
@@ -20,10 +22,7 @@ use ottla_node::{
 };
 use ottla_operations::record_start;
 use ottla_telemetry::logs;
-use signals::Signals;
 use tokio::time::timeout;
-
-use crate::output;
 
 /// A lower limit of open files gets a warning. It is the usual default of systems.
 const OPEN_FILES_MIN: u64 = 1_024;
@@ -34,14 +33,6 @@ pub fn check(settings: &mut LoadedConfig) -> Result<CheckedSettings, Failure> {
         .map_err(|e| Failure::new(format!("log.filter: {e}")))?;
     Ok(CheckedSettings::new(settings, MachineMemory::detect(), ottla_library::features::FEATURES)
         .map_err(anyhow::Error::from)?)
-}
-
-/// The encoding of log lines that a setting selects.
-pub fn log_encoding(format: LogFormat) -> logs::LogEncoding {
-    match format {
-        LogFormat::Text => logs::LogEncoding::Text,
-        LogFormat::Json => logs::LogEncoding::Json,
-    }
 }
 
 /// Runs a node until a signal or a failure ends it.

@@ -1,7 +1,7 @@
 //! The names under which earlier releases logged. A filter that was written for them selects the same lines.
 
 /// The earlier and the present beginning of a target.
-const MOVED: [(&str, &str); 13] = [
+const MOVED: [(&str, &str); 16] = [
     ("ottla_broker", "ottla_service"),
     ("ottla_broker::group", "ottla_groups"),
     ("ottla_control_plane::archive", "ottla_archive"),
@@ -10,6 +10,9 @@ const MOVED: [(&str, &str); 13] = [
     ("ottla_control_plane::controller", "ottla_control_plane::controller::ownership"),
     ("ottla_control_plane::controller", "ottla_control_plane::controller::start"),
     ("ottla::server::job_leases", "ottla_jobs"),
+    ("ottla::cli::outbox", "ottla_outbox::cli"),
+    ("ottla::output", "ottla_cli_kit::output"),
+    ("ottla::run::signals", "ottla_cli_kit::signals"),
     ("ottla_events", "ottla_metrics_topic"),
     ("ottla_format_1", "ottla_legacy_format"),
     ("ottla_http", "ottla_admin"),

@@ -4,6 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use clap::Args;
 use ottla_authorizer::{AccessDecision, AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::{OutputFormat, print, print_error, print_json, printable};
 use ottla_client::acls::describe_acls;
 use ottla_client::address::broker_configs;
 use ottla_client::cluster::{ClusterClient, broker_addresses};
@@ -15,8 +17,6 @@ use serde::Serialize;
 
 use super::selection::{AclOperationArgs, AclResourceArgs, user_principal};
 use super::{AclRow, acl_table};
-use crate::cli::args::NodeArgs;
-use crate::output::{OutputFormat, print, print_error, print_json, printable};
 
 /// The access that `ottla acl check` asks about.
 #[derive(Debug, Args)]

@@ -8,6 +8,13 @@ use std::collections::BTreeSet;
 use check::CheckAclArgs;
 use clap::{Args, Subcommand};
 use ottla_authorizer::PatternFilter;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{
+    OutputFormat, confirm, counted, print, print_error, print_json, table,
+};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::acls::{create_acls, delete_acls, describe_acls, principal};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
@@ -18,12 +25,7 @@ use ottla_operations::rule_flaws::warn_of_doubts;
 use selection::AclSelection;
 use serde::Serialize;
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
 use crate::cli::topic::change::{connect, print_change};
-use crate::output::{OutputFormat, confirm, counted, print, print_error, print_json, table};
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla acl`.
 pub const EXAMPLES: &[Examples] = &[

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::future::{try_join, try_join_all};
 use futures_util::{TryStreamExt as _, stream};
+use ottla_cli_kit::connection::context;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::kafka::KafkaClient;
@@ -23,7 +24,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::BenchArgs;
 use super::report::{BenchResult, BenchTally};
-use crate::connection::context;
 
 /// The time for consumers to receive the last acknowledged record.
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);

@@ -8,6 +8,11 @@ mod report;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration};
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::print_error;
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::signals::Signals;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::topic_changes::{WantedTopic, create_topic, delete_topic};
@@ -16,12 +21,7 @@ use ottla_env::Random;
 
 use self::load::BenchTopic;
 use self::report::{BenchResult, print_results};
-use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::cli::examples::Examples;
-use crate::output::print_error;
 use crate::program::DEVELOPMENT_BUILD_WARNING;
-use crate::run::signals::Signals;
-use crate::runtime::block_on;
 
 /// The longest run. The records of one that is killed expire after twice this time.
 const DURATION_MAX: Duration = Duration::from_secs(3_600);

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print_json, print_rows};
 use ottla_client::failure::Failure;
 use serde::Serialize;
 use tokio::time::Instant;
-
-use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
 /// The records of one phase so far.
 pub struct BenchTally {

@@ -1,14 +1,13 @@
 //! `ottla cluster events`: the switch of `__ottla_events`.
 
 use clap::{Args, ValueEnum};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{OutputFormat, print, print_json};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::events::{are_events_on, switch_events};
 use ottla_client::failure::Failure;
 use serde::Serialize;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::output::{OutputFormat, print, print_json};
 
 /// The arguments of `ottla cluster events`.
 #[derive(Clone, Debug, Args)]

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
+use ottla_cli_kit::args::{NodeArgs, wait_time};
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::output::{
+    JsonOutput, OutputFormat, print, print_document, print_error, printable,
+};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_env::delay;
 use ottla_monitor::health::{Finding, HealthReport};
 use ottla_operations::progress;
 use serde::Serialize;
 use tokio::time::Instant;
-
-use crate::cli::args::{NodeArgs, wait_time};
-use crate::deadline::DEADLINE;
-use crate::output::{JsonOutput, OutputFormat, print, print_document, print_error, printable};
-use crate::progress::with_progress;
-use crate::runtime::block_on;
 
 /// The time of a `--wait` without a value.
 const HEALTH_WAIT: Duration = Duration::from_secs(60);

@@ -14,16 +14,16 @@ use clap::Subcommand;
 use cost::{CostArgs, run_cost};
 use events::{ClusterEventsArgs, run_events};
 use health::{check_health, health_of, print_warnings};
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration};
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, counted, print, print_json, printable, table};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_monitor::ClusterReport;
 use serde::Serialize;
 use upgrade::{UpgradeCommand, run_upgrade};
 
-use crate::cli::args::{DURATION, NodeArgs, duration};
 use crate::cli::cluster_report::{brokers_table, controllers_table, report_of};
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, counted, print, print_json, printable, table};
-use crate::runtime::block_on;
 
 pub use health::no_answer;
 pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;

@@ -6,6 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::connection::context;
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::output::{OutputFormat, print_json, print_rows};
 use ottla_client::cluster::{ClusterClient, broker_addresses};
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::groups::probe_coordinators;
@@ -19,11 +23,6 @@ use ottla_model::{BrokerId, HostPort};
 use ottla_service::is_virtual;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
-
-use crate::cli::args::NodeArgs;
-use crate::connection::context;
-use crate::deadline::DEADLINE;
-use crate::output::{OutputFormat, print_json, print_rows};
 
 /// The time for one broker, with the retries of its write and its read.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(60);

@@ -3,17 +3,17 @@
 use std::io::{IsTerminal as _, stdin};
 
 use clap::Subcommand;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, print, print_json, print_rows, printable};
+use ottla_cli_kit::runtime::block_on_threads;
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::Failure;
 use ottla_operations::upgrade::{NodeVersion, UpgradeStatus, finalize};
 use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_unused_store};
 
 use super::upgrade_plan::{UpgradePlanArgs, show_plan};
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::cli::target::TargetArgs;
-use crate::output::{OutputFormat, confirm, print, print_json, print_rows, printable};
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla cluster upgrade`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,13 +1,13 @@
 //! `ottla cluster upgrade plan`.
 
+use ottla_cli_kit::output::{
+    OutputFormat, counted, human_bytes, print, print_document, print_json, printable,
+};
 use ottla_client::failure::Failure;
 use ottla_operations::cost::Price;
 use ottla_operations::upgrade::{ChecklistItem, PlannedRewrite, UpgradePlan, UpgradeVerdict};
 
 use crate::cli::storage::StorageArgs;
-use crate::output::{
-    OutputFormat, counted, human_bytes, print, print_document, print_json, printable,
-};
 
 /// The arguments of the command.
 #[derive(Debug, clap::Args)]

@@ -1,11 +1,11 @@
 //! The part that the reports of both kinds of restore share: the changes that may be lost, and the aborted transactions.
 
+use ottla_cli_kit::output::{printable, table};
 use ottla_model::TransactionalId;
 use ottla_operations::LostChange;
 use serde::Serialize;
 
 use super::report::first_names;
-use crate::output::{printable, table};
 
 /// The kinds of change that a restore may lose, and the transactions that it aborts.
 #[derive(Debug, Serialize)]

@@ -14,6 +14,12 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Subcommand;
 use new_cluster::{NewClusterArgs, restore_as_new};
+use ottla_cli_kit::args::{DURATION, SettingArgs, duration};
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{human_bytes, print, table};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on_threads;
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::Failure;
 use ottla_config::Config;
 use ottla_env::Random;
@@ -23,13 +29,6 @@ use ottla_operations::{BackupReport, back_up, expire_backups};
 use places::open_store;
 use prepare::{PrepareArgs, prepare};
 use rebuild::{RestoreArgs, restore_in_place};
-
-use crate::cli::args::{DURATION, SettingArgs, duration};
-use crate::cli::examples::Examples;
-use crate::cli::target::TargetArgs;
-use crate::output::{human_bytes, print, table};
-use crate::progress::with_progress;
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla controller`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,6 +1,9 @@
 //! `ottla controller restore --at`: a new cluster of an earlier state.
 
 use clap::Args;
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print_error, printable, table};
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{Config, NODE_ID_AUTO};
 use ottla_env::{Clock, Random};
@@ -15,9 +18,6 @@ use super::next_step::NextStep;
 use super::places::{directory_warning, new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role};
 use super::start_command::start_command;
-use crate::cli::args::SettingArgs;
-use crate::output::{OutputFormat, human_bytes, print_error, printable, table};
-use crate::progress::with_progress;
 
 /// The flags that make a new cluster.
 #[derive(Debug, Args)]

@@ -1,9 +1,8 @@
 //! The end of a restore's report: the command that starts the node, or the refusals that a dry run foresees.
 
+use ottla_cli_kit::output::{JsonOutput, json_text};
 use ottla_client::failure::Failure;
 use serde::Serialize;
-
-use crate::output::{JsonOutput, json_text};
 
 /// The command that starts the restored node, or the outcome of a dry run.
 #[derive(Debug, Default, Serialize)]

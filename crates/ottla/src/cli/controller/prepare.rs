@@ -2,6 +2,8 @@
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_env::Random;
 use ottla_node::NodeOptions;
@@ -9,8 +11,6 @@ use ottla_operations::{NextStart, node_transport};
 
 use super::places::{new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role, restore_in_place};
-use crate::cli::args::SettingArgs;
-use crate::progress::with_progress;
 
 /// The flags of `ottla controller prepare`.
 #[derive(Debug, Args)]

@@ -4,6 +4,9 @@ use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
 use clap::Args;
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::output::{OutputFormat, confirm, print, print_error};
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{Config, Role};
 use ottla_env::Random;
@@ -16,9 +19,6 @@ use super::next_step::NextStep;
 use super::places::{directory_warning, new_directory, open_store};
 use super::report::{RestoreItem, restore_text};
 use super::start_command::start_command;
-use crate::cli::args::SettingArgs;
-use crate::output::{OutputFormat, confirm, print, print_error};
-use crate::progress::with_progress;
 
 /// The flags of both kinds of restore.
 #[derive(Debug, Args)]

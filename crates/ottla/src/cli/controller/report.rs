@@ -1,10 +1,10 @@
 //! The report of `ottla controller restore` without `--at`.
 
+use ottla_cli_kit::output::{printable, table};
 use ottla_operations::{ArchiveGaps, RestoreOutcome, RestoreReport};
 use serde::Serialize;
 
 use super::losses::Losses;
-use crate::output::{printable, table};
 
 /// Objects, and partitions, that are listed by name. Further ones are counted.
 const LISTED_MAX: usize = 20;

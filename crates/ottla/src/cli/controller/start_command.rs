@@ -3,11 +3,10 @@
 //! A restore takes all flags of `ottla server`. Those that only a running node needs, such as its addresses, take effect
 //! through this command.
 
+use ottla_cli_kit::args::SettingArgs;
+use ottla_cli_kit::output::quoted;
 use ottla_config::{Config, Roles};
 use ottla_object_io::StoreUrl;
-
-use crate::cli::args::SettingArgs;
-use crate::output::quoted;
 
 /// The command with the given flags, and with everything that the restored files depend on. `is_separate` also resets
 /// the settings that tie a node to the old cluster, which may still run.

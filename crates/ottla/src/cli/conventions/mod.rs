@@ -11,10 +11,9 @@ use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Command};
+use ottla_cli_kit::args::{DURATION, SETTINGS_HEADING, duration};
+use ottla_cli_kit::target::{CONNECTION_HEADING, namespace_flag};
 use ottla_client::deadline::TimeoutScope;
-
-use crate::cli::args::{DURATION, SETTINGS_HEADING, duration};
-use crate::cli::target::{CONNECTION_HEADING, namespace_flag};
 
 /// Other names of commands, by the last words of the command.
 pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[

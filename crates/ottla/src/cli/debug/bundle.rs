@@ -11,6 +11,8 @@ use flate2::write::GzEncoder;
 use futures_util::{StreamExt as _, stream};
 use ottla_admin::api::table::{GET_DIAGNOSTICS, LIST_NODES};
 use ottla_admin::api::{DiagnosticsQuery, NoFields};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::{OutputFormat, counted, json_text, print, print_json, printable};
 use ottla_client::admin::NodeClient;
 use ottla_client::admin_operation::API_PREFIX;
 use ottla_client::failure::Failure;
@@ -19,9 +21,7 @@ use ottla_model::TimestampMs;
 use ottla_monitor::inspection::NodeDiagnostics;
 use serde_json::{Value, json};
 
-use crate::cli::args::NodeArgs;
 use crate::cli::doctor;
-use crate::output::{OutputFormat, counted, json_text, print, print_json, printable};
 
 /// The reports about the whole cluster. Each becomes the file of its name.
 const REPORTS: [&str; 6] = [

@@ -5,11 +5,10 @@ use std::time::Duration;
 use clap::Args;
 use ottla_admin::api::table::{LIST_NODES, SET_LOG_FILTER};
 use ottla_admin::api::{LogFilterChange, NoFields};
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration};
+use ottla_cli_kit::output::{OutputFormat, print_json, print_rows};
 use ottla_client::failure::{Failure, FailureKind};
 use serde::Serialize;
-
-use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::output::{OutputFormat, print_json, print_rows};
 
 /// The levels, and the nodes that get them.
 #[derive(Debug, Args)]

@@ -4,10 +4,9 @@ mod bundle;
 mod log_level;
 
 use clap::Subcommand;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
-
-use crate::cli::examples::Examples;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla debug`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,11 +1,11 @@
 //! The reference page of the command line. Shared flags stand once, and commands link to them.
 
 use clap::{Arg, Command};
+use ottla_cli_kit::args::SETTINGS_HEADING;
+use ottla_cli_kit::examples::EXAMPLES_HEADING;
+use ottla_cli_kit::target::{CONNECTION_HEADING, SECURITY_HEADING};
 
-use crate::cli::args::SETTINGS_HEADING;
 use crate::cli::conventions::{COMMAND_ALIASES, FLAG_ALIASES};
-use crate::cli::examples::EXAMPLES_HEADING;
-use crate::cli::target::{CONNECTION_HEADING, SECURITY_HEADING};
 use crate::exit::EXIT_CODES;
 
 const OUTPUT_HEADING: &str = "Output";

@@ -10,14 +10,13 @@ use std::path::Path;
 
 use clap::Command;
 use cli_page::cli_page;
+use ottla_cli_kit::output::print;
 use ottla_client::failure::Failure;
 use ottla_config::Sources;
 use ottla_library::features::FEATURES;
 use ottla_node::NodeOptions;
 use ottla_telemetry::metrics::ClusterMetrics;
 use ottla_telemetry::{MetricInfo, Metrics};
-
-use crate::output::print;
 
 /// The directory of the pages in a checkout.
 const DIRECTORY: &str = "docs/reference";

@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use clap::Args;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DeleteGroupsRequest;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{OutputFormat, confirm, counted, print_json};
 use ottla_client::cluster::{ClusterClient, is_transient, outcome_unknown};
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::groups::{
@@ -14,10 +17,7 @@ use ottla_client::share_groups::SHARE;
 use ottla_client::topic_changes::confirm_earlier_changes;
 
 use super::{active_group, check_inactive};
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::connect;
-use crate::output::{OutputFormat, confirm, counted, print_json};
 
 const DELETE_GROUPS_VERSION: i16 = 2;
 

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::{
+    OutputFormat, print, print_json, print_json_with, print_rows, printable,
+};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::groups::{
@@ -9,9 +13,6 @@ use ottla_client::groups::{
 };
 use ottla_client::streams_groups::{NOT_READY, SubtopologyTopics, missing_topics};
 use serde::Serialize;
-
-use crate::cli::args::NodeArgs;
-use crate::output::{OutputFormat, print, print_json, print_json_with, print_rows, printable};
 
 /// A group for programs. Only a streams group has the further keys.
 #[derive(Serialize)]

@@ -1,14 +1,13 @@
 //! `ottla group lag`.
 
 use clap::Args;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{OutputFormat, print, print_json_with, print_rows};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::share_groups::DeliveryFigures;
 use ottla_operations::groups::{GroupLagTotal, LagRequest, PartitionLag, group_lags, total_lag};
-
-use crate::cli::args::NodeArgs;
-use crate::cli::topic::change::cell;
-use crate::output::{OutputFormat, print, print_json_with, print_rows};
 
 /// The groups that `ottla group lag` shows.
 #[derive(Clone, Debug, Args)]

@@ -8,13 +8,12 @@ mod reset;
 use clap::{Args, Subcommand};
 use delete::DeleteGroupArgs;
 use lag::GroupLagArgs;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_client::groups::{active_group, check_inactive};
 use reset::ResetOffsetsArgs;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla group`.
 pub const EXAMPLES: &[Examples] = &[

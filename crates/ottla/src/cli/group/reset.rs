@@ -1,6 +1,9 @@
 //! `ottla group reset-offsets`.
 
 use clap::Args;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{confirm, counted, print_error};
 use ottla_client::failure::Failure;
 use ottla_model::position::{Position, ResetRule};
 use ottla_operations::cuts::CutClient;
@@ -8,11 +11,8 @@ use ottla_operations::groups::{ResetCut, ResetRequest, TopicMention, commit_rese
 use ottla_operations::positions::OffsetMoves;
 
 use super::GroupArg;
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::{connect, moves_excerpt, print_moves};
 use crate::cli::topic::position::{PositionFlags, time};
-use crate::output::{confirm, counted, print_error};
 
 const ACTION: &str = "reset-offsets";
 const UNCHANGED: &str = "nothing was changed";

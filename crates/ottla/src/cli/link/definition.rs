@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ottla_cli_kit::output::print_error;
+use ottla_cli_kit::prompts::TerminalPrompts;
 use ottla_client::credentials::ClientOptions;
 use ottla_client::failure::Failure;
 use ottla_config::{ByteSize, parse_size};
 use ottla_operations::links::{LinkDefinition, LinkSettings};
-
-use crate::output::print_error;
-use crate::prompts::TerminalPrompts;
 
 /// The source of a link, and the things that it copies.
 #[derive(Debug, Args)]

@@ -8,19 +8,18 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use definition::LinkFlags;
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration, wait_time};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, print, print_document, print_error, print_json};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::links::LinkClient;
 use ottla_operations::links::reports::{CreateLinkOptions, CreatedLink, PlannedAction};
 use serde::Serialize;
 use serde_json::json;
 use switch::{LinkConsent, SwitchArgs};
-
-use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, print, print_document, print_error, print_json};
-use crate::progress::with_progress;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla link`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,15 +1,15 @@
 //! The commands that end the copying: `promote`, `failover` and `delete`. Each asks first.
 
 use clap::Args;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{confirm, counted, printable};
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::links::reports::LinkedTopicState;
 use ottla_operations::links::{LinkClient, reports::LinkStatus};
 use serde_json::json;
 
 use super::{NamedLink, text};
-use crate::cli::change_report::ChangeReport;
-use crate::output::{confirm, counted, printable};
-use crate::progress::with_progress;
 
 /// The flags that skip the prompt, or the change.
 #[derive(Debug, Args)]

@@ -1,12 +1,11 @@
 //! The reports of links, for people. Their texts come from the source, so each line is made printable.
 
+use ottla_cli_kit::output::{counted, human_bytes, printable, table};
 use ottla_config::ByteSize;
 use ottla_operations::links::reports::{
     LinkPlan, LinkStatus, LinkSummary, PlannedAction, PlannedTopic, SwitchReport, VerifyStep,
 };
 use serde::Serialize;
-
-use crate::output::{counted, human_bytes, printable, table};
 
 /// One line.
 pub fn line(text: impl AsRef<str>) -> String {

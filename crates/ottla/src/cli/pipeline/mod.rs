@@ -4,15 +4,14 @@ mod text;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, counted, print_error, print_json};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::pipelines::{InstanceChoice, PipelineClient, PipelineCounts, PipelineState};
-
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, confirm, counted, print_error, print_json};
-use crate::progress::with_progress;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla pipeline`.
 pub const EXAMPLES: &[Examples] = &[

@@ -1,5 +1,6 @@
 //! Pipelines and instances, for people.
 
+use ottla_cli_kit::output::{counted, print, print_rows, printable, table};
 use ottla_client::failure::Failure;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
@@ -8,8 +9,6 @@ use ottla_operations::pipelines::{
 };
 use serde::Serialize;
 use serde_json::json;
-
-use crate::output::{counted, print, print_rows, printable, table};
 
 pub fn print_pipelines(pipelines: &[PipelineStatus]) -> Result<(), Failure> {
     let heads =

@@ -3,17 +3,16 @@
 use std::time::Duration;
 
 use clap::Args;
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration, wait_time};
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::counted;
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_control_plane::limits::{MEMBER_SILENT, PROMOTED_LAG_MAX};
 use ottla_env::delay;
 use ottla_monitor::{ClusterReport, ControllerReport};
 use ottla_operations::progress;
 use tokio::time::Instant;
-
-use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::cli::change_report::ChangeReport;
-use crate::output::counted;
-use crate::progress::with_progress;
 
 /// The time for all promotions, unless a flag has another.
 const FILL_WAIT: Duration = Duration::from_secs(120);

@@ -7,6 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration, wait_time};
+use ottla_cli_kit::output::{OutputFormat, print, print_error, print_json, printable};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{ListedController, show_duration};
 use ottla_control_plane::limits::PROMOTED_LAG_MAX;
@@ -14,11 +18,6 @@ use ottla_env::delay;
 use ottla_monitor::{ClusterReport, ControllerReport};
 use ottla_operations::progress;
 use tokio::time::Instant;
-
-use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::output::{OutputFormat, print, print_error, print_json, printable};
-use crate::progress::with_progress;
-use crate::runtime::block_on;
 
 /// The time for a controller to join, unless a flag has another.
 const JOIN_WAIT: Duration = Duration::from_secs(60);
@@ -144,7 +143,7 @@ mod tests {
     use clap::Command;
 
     use super::*;
-    use crate::cli::args::SettingArgs;
+    use ottla_cli_kit::args::SettingArgs;
 
     fn member(node: i32, role: &str, missing_entries: Option<u64>) -> ControllerReport {
         ControllerReport {

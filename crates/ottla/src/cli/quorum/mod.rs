@@ -5,15 +5,15 @@ mod learner;
 
 use clap::{Args, Subcommand};
 use learner::{AddLearnerArgs, run_add_learner};
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::output::{OutputFormat, confirm, print, print_json};
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_monitor::ClusterReport;
 
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{controllers_table, report_of};
-use crate::cli::examples::Examples;
-use crate::output::{OutputFormat, confirm, print, print_json};
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla quorum`.
 pub const EXAMPLES: &[Examples] = &[

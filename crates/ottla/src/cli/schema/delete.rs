@@ -1,14 +1,14 @@
 //! `ottla schema delete`.
 
 use clap::Args;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{confirm, counted};
 use ottla_client::failure::Failure;
 use ottla_client::registry::VersionChoice;
 use ottla_operations::schemas::SubjectDeletion;
 
 use super::{RegistryArgs, subject_name};
-use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::print_change;
-use crate::output::{confirm, counted};
 
 /// The versions that `ottla schema delete` deletes.
 #[derive(Debug, Args)]

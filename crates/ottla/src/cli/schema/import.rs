@@ -6,6 +6,12 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::output::{
+    OutputFormat, counted, print, print_error, print_json_with, print_rows, printable,
+};
+use ottla_cli_kit::progress::with_progress;
+use ottla_cli_kit::prompts::{ask, has_terminal, read_secret};
 use ottla_client::context::ClientContext;
 use ottla_client::credentials::{
     ClientOptions, ClientProperty, ConnectionSecurity, RegistryClientOptions,
@@ -16,12 +22,6 @@ use ottla_operations::schemas::{ImportOptions, SchemaImportReport, import_regist
 use serde::Serialize;
 
 use super::RegistryArgs;
-use crate::deadline::DEADLINE;
-use crate::output::{
-    OutputFormat, counted, print, print_error, print_json_with, print_rows, printable,
-};
-use crate::progress::with_progress;
-use crate::prompts::{ask, has_terminal, read_secret};
 
 /// The arguments of `ottla schema import`.
 #[derive(Debug, Args)]

@@ -8,15 +8,14 @@ mod register;
 use clap::{Args, Subcommand};
 use delete::DeleteSchemaArgs;
 use import::ImportSchemasArgs;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::target::RegistryFlag;
 use ottla_client::failure::Failure;
 use ottla_client::registry::RegistryClient;
 use read::{GetSchemaArgs, ListSchemasArgs};
 use register::{CheckSchemaArgs, RegisterSchemaArgs};
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::cli::target::RegistryFlag;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla schema`.
 pub const EXAMPLES: &[Examples] = &[

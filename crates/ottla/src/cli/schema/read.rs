@@ -1,6 +1,8 @@
 //! `ottla schema list` and `ottla schema get`.
 
 use clap::Args;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{OutputFormat, print, print_json, print_rows};
 use ottla_client::failure::Failure;
 use ottla_client::registry::{RemoteSchema, RemoteVisibility, VersionChoice};
 use ottla_operations::schemas::{list_subjects, list_versions};
@@ -9,8 +11,6 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::{RegistryArgs, subject_name};
-use crate::cli::topic::change::cell;
-use crate::output::{OutputFormat, print, print_json, print_rows};
 
 /// The subjects or versions that `ottla schema list` shows.
 #[derive(Debug, Args)]

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{OutputFormat, print, print_json, printable};
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::registry::{RemoteConfig, RemoteReference, RemoteSchema, VersionChoice};
 use ottla_operations::schemas::{
@@ -12,9 +14,7 @@ use ottla_schemas::SchemaFormat;
 use serde::Serialize;
 
 use super::{RegistryArgs, subject_name};
-use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::print_change;
-use crate::output::{OutputFormat, print, print_json, printable};
 
 /// A schema in a file, and its subject.
 #[derive(Debug, Args)]

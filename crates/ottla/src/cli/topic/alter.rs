@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{OutputFormat, counted, print_error, printable, table};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::streams_groups::groups_depending_on;
@@ -13,9 +16,6 @@ use serde::Serialize;
 use super::TopicArg;
 use super::change::{connect, print_change};
 use super::create::{ConfigArg, config, topic_configs};
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::output::{OutputFormat, counted, print_error, printable, table};
 
 /// What `ottla topic alter` changes.
 #[derive(Clone, Debug, Args)]

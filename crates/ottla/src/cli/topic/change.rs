@@ -1,14 +1,13 @@
 //! The steps that changes over the Kafka protocol share: connect, ask, report.
 
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{OutputFormat, cell, print, print_json, table};
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::limits::QUESTION_ROWS_MAX;
 use ottla_operations::positions::{OffsetMove, OffsetMoves};
 use serde::Serialize;
-
-use crate::cli::change_report::ChangeReport;
-use crate::cli::target::NodeAddress;
-use crate::output::{OutputFormat, print, print_json, table};
 
 /// Connects for a change. A real one prints its target.
 pub async fn connect(address: &NodeAddress, dry_run: bool) -> Result<ClusterClient, Failure> {
@@ -47,11 +46,6 @@ fn move_table<'a>(moves: impl Iterator<Item = &'a OffsetMove>) -> String {
         [topic.clone(), partition.to_string(), cell(*before), after.to_string()]
     });
     table(&[heads].into_iter().chain(rows).collect::<Vec<_>>())
-}
-
-/// The cell of a value that may be missing.
-pub fn cell(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 /// The first changes as a table, for a question.

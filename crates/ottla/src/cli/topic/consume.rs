@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use ottla_cli_kit::deadline::DEADLINE;
+use ottla_cli_kit::output::{OutputFormat, print_bytes};
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
@@ -19,9 +22,6 @@ use super::decode::{DecodeArgs, TopicDecoder, poll_decoded};
 use super::position::{position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::cut::named_cut;
-use crate::cli::target::NodeAddress;
-use crate::deadline::DEADLINE;
-use crate::output::{OutputFormat, print_bytes};
 
 /// What `ottla topic consume` reads.
 #[derive(Clone, Debug, Args)]

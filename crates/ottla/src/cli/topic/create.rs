@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::failure::Failure;
 use ottla_client::topic_changes::{WantedTopic, create_topic, without_unit};
 use ottla_client::topics::describe_command;
 
 use super::TopicArg;
 use super::change::connect;
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::cli::target::NodeAddress;
 
 /// The topic that `ottla topic create` makes.
 #[derive(Clone, Debug, Args)]

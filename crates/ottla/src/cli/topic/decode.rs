@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
+use ottla_cli_kit::output::{print_error, printable};
+use ottla_cli_kit::target::{NodeAddress, RegistryFlag};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::limits::{
@@ -16,9 +18,6 @@ use ottla_schemas::framing::{self, RecordPart};
 use ottla_schemas::{Schema, SchemaKey};
 use ottla_wire::fetched::FetchedRecord;
 use tokio::time::Instant;
-
-use crate::cli::target::{NodeAddress, RegistryFlag};
-use crate::output::{print_error, printable};
 
 /// The memory of a cache entry or of a copied record, beside its content.
 const ENTRY_BYTES: usize = 256;

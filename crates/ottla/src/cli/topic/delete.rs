@@ -1,6 +1,9 @@
 //! `ottla topic delete`.
 
 use clap::Args;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{confirm, counted};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::topic_changes::{confirm_earlier_changes, delete_topic};
@@ -9,9 +12,6 @@ use ottla_control_api::topic_configs::TABLE_MODE;
 
 use super::TopicArg;
 use super::change::connect;
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
-use crate::output::{confirm, counted};
 
 /// The topic that `ottla topic delete` deletes.
 #[derive(Clone, Debug, Args)]

@@ -4,6 +4,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Args;
 use kafka_protocol::messages::MetadataRequest;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::output::cell;
+use ottla_cli_kit::output::{
+    OutputFormat, counted, print, print_error, print_json, print_json_with, print_rows,
+};
+use ottla_cli_kit::runtime::block_on;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::tags::{TagFilter, tagged_topics};
@@ -13,15 +20,8 @@ use ottla_client::topics::{
 use serde::Serialize;
 
 use super::TopicArg;
-use super::change::cell;
 use super::storage::describe_storage;
-use crate::cli::args::NodeArgs;
 use crate::cli::storage::StorageArgs;
-use crate::cli::target::NodeAddress;
-use crate::output::{
-    OutputFormat, counted, print, print_error, print_json, print_json_with, print_rows,
-};
-use crate::runtime::block_on;
 
 /// The configs that decide when records are deleted. They are shown even with their defaults.
 const RETENTION_CONFIGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];

@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use clap::Args;
+use ottla_cli_kit::target::{NodeAddress, RegistryFlag};
 use ottla_client::failure::Failure;
 use ottla_client::registry::{RegistryClient, VersionChoice};
 use ottla_schemas::{Schema, SchemaFormat, SchemaKey, framing};
-
-use crate::cli::target::{NodeAddress, RegistryFlag};
 
 /// The schemas of produced records.
 #[derive(Clone, Debug, Args)]

@@ -24,15 +24,14 @@ use consume::ConsumeArgs;
 use create::CreateTopicArgs;
 use delete::DeleteTopicArgs;
 use describe::DescribeTopicArgs;
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
 use ottla_client::tags::TagFilter;
 use produce::ProduceArgs;
 use purge::PurgeArgs;
 use trim::TrimTopicArgs;
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::runtime::block_on;
 
 /// The examples in the help of `ottla topic`.
 pub const EXAMPLES: &[Examples] = &[

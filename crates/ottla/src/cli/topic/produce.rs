@@ -10,6 +10,8 @@ use std::thread;
 use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
+use ottla_cli_kit::output::printable;
+use ottla_cli_kit::target::NodeAddress;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
 use ottla_client::topics::{TopicPlacement, visible_configs};
@@ -25,8 +27,6 @@ use super::change::connect;
 use super::encode::{EncodeArgs, LineEncoder};
 use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
-use crate::cli::target::NodeAddress;
-use crate::output::printable;
 
 /// Bytes of a record besides its key and value, at most.
 const RECORD_FIELDS_BYTES: usize = 32;

@@ -1,6 +1,9 @@
 //! `ottla topic purge`: removes the bytes of deleted records from the object store now.
 
 use clap::Args;
+use ottla_cli_kit::connection::stored_prefix;
+use ottla_cli_kit::output::human_bytes;
+use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::Failure;
 use ottla_node::sweep_options;
 use ottla_operations::Intent;
@@ -9,9 +12,6 @@ use serde::Serialize;
 
 use crate::cli::job::print_run;
 use crate::cli::storage::{StorageArgs, with_access};
-use crate::connection::stored_prefix;
-use crate::output::human_bytes;
-use crate::progress::with_progress;
 
 /// The arguments of `ottla topic purge`.
 #[derive(Debug, Args)]

@@ -7,6 +7,7 @@ use std::io::{IsTerminal, stdout};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use ottla_cli_kit::output::{OutputFormat, json_line, print_error, printable};
 use ottla_client::failure::Failure;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
@@ -15,7 +16,6 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::decode::{DecodedKeyValue, DecodedText};
-use crate::output::{OutputFormat, json_line, print_error, printable};
 
 /// The parts of a record that are printed before its value, in the order of Kafka's console consumer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]

@@ -1,13 +1,13 @@
 //! `ottla topic describe --storage`: the places of a topic's records.
 
+use ottla_cli_kit::connection::stored_prefix;
+use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json_with, print_rows};
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::Intent;
 use ottla_operations::objects::{TopicHolder, TopicLevel, TopicStorageReport, topic_storage};
 
 use crate::cli::storage::with_control;
-use crate::cli::target::TargetArgs;
-use crate::connection::stored_prefix;
-use crate::output::{OutputFormat, human_bytes, print, print_json_with, print_rows};
 
 /// Prints where the records of a topic are.
 pub fn describe_storage(

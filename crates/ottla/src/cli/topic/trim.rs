@@ -5,6 +5,9 @@ use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
+use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::change_report::ChangeReport;
+use ottla_cli_kit::output::{confirm, counted, print_error};
 use ottla_client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::kafka::topic_name;
@@ -18,10 +21,7 @@ use ottla_operations::positions::{
 use super::TopicArg;
 use super::change::connect;
 use super::position::PositionFlags;
-use crate::cli::args::NodeArgs;
-use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::{moves_excerpt, print_moves};
-use crate::output::{confirm, counted, print_error};
 
 const DELETE_RECORDS_VERSION: i16 = 2;
 

@@ -4,6 +4,8 @@
 //! them only on its own admin listener. That of a broker is found through its Kafka port. That of another node must be
 //! in `--admin`, and does not say which node it belongs to.
 
+use ottla_cli_kit::connection::context;
+use ottla_cli_kit::deadline::{self, DEADLINE};
 use ottla_client::address::{ListenerSet, admin_listener_of};
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::Failure;
@@ -13,9 +15,6 @@ use ottla_monitor::health::{ClusterUsage, UsageAnswer};
 use ottla_monitor::observer::NamespaceFigures;
 use ottla_operations::cost::{NodeCounters, start_time};
 use serde::Serialize;
-
-use crate::connection::context;
-use crate::deadline::{self, DEADLINE};
 
 const USAGE_PATH: &str = "/cluster/usage";
 

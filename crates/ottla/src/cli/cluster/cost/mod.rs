@@ -5,6 +5,10 @@ mod coverage;
 use std::time::Duration;
 
 use coverage::{CostCoverage, MissingNode};
+use ottla_cli_kit::output::{
+    JsonOutput, OutputFormat, counted, human_bytes, print, print_document, print_rows, printable,
+};
+use ottla_cli_kit::target::TargetArgs;
 use ottla_client::failure::Failure;
 use ottla_config::show_duration;
 use ottla_operations::Intent;
@@ -15,10 +19,6 @@ use ottla_operations::cost::{
 use serde::Serialize;
 
 use crate::cli::storage::with_control;
-use crate::cli::target::TargetArgs;
-use crate::output::{
-    JsonOutput, OutputFormat, counted, human_bytes, print, print_document, print_rows, printable,
-};
 
 /// The arguments of the command.
 #[derive(Clone, Debug, clap::Args)]

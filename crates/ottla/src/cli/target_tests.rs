@@ -91,7 +91,7 @@ fn every_command_about_a_cluster_takes_every_way_to_name_it() {
             continue;
         }
         assert!(["admin", "bootstrap", "command-config", "user"].into_iter().all(has), "{name}");
-        for flag in ["profile", "config"].into_iter().chain(super::PLACE_FLAGS) {
+        for flag in ["profile", "config"].into_iter().chain(ottla_cli_kit::target::PLACE_FLAGS) {
             // A profile saves addresses, and names no node.
             assert_eq!(has(flag), name != "profile create", "{name} --{flag}");
         }

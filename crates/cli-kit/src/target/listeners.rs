@@ -19,7 +19,7 @@ use ottla_operations::{
 use super::sighting::Sighting;
 use super::stored::check_store_of;
 use super::{PLACE_FLAGS, TargetArgs, print_target, with_connection_flags};
-use crate::cli::args::SettingArgs;
+use crate::args::SettingArgs;
 use crate::connection::context;
 
 /// The target of a command that needs a running node. It lacks the flags that only configure a server.

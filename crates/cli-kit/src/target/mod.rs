@@ -21,8 +21,6 @@ mod registry;
 mod sighting;
 mod sign_in;
 mod stored;
-#[cfg(test)]
-mod tests;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
@@ -34,7 +32,7 @@ use ottla_config::{Config, Log};
 use ottla_model::{ClusterId, HostPort};
 use ottla_operations::{Intent, TargetSettings};
 
-use crate::cli::args::{SettingArgs, warn_once};
+use crate::args::{SettingArgs, warn_once};
 use crate::connection::context;
 use crate::output::{print_error, printable};
 
@@ -46,7 +44,7 @@ pub use registry::RegistryFlag;
 pub const CONNECTION_HEADING: &str = "Connection";
 
 /// The flags of settings that say where a node or its store is.
-const PLACE_FLAGS: [&str; 9] = [
+pub const PLACE_FLAGS: [&str; 9] = [
     "node-id",
     "controllers",
     "data-dir",

@@ -8,6 +8,7 @@ use std::thread;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_client::failure::Failure;
+use ottla_config::LogFormat;
 use ottla_model::inert_json;
 use ottla_telemetry::logs;
 use serde::Serialize;
@@ -169,6 +170,19 @@ pub fn json_text(output: &impl Serialize) -> Result<String, Failure> {
 /// A value as JSON on one line, without the line end.
 pub fn json_line(value: &impl Serialize) -> Result<String, Failure> {
     Ok(inert_json(&serde_json::to_string(value).context("cannot encode the output as JSON")?))
+}
+
+/// The cell of a value that may be missing.
+pub fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// The encoding of log lines that a setting selects.
+pub fn log_encoding(format: LogFormat) -> logs::LogEncoding {
+    match format {
+        LogFormat::Text => logs::LogEncoding::Text,
+        LogFormat::Json => logs::LogEncoding::Json,
+    }
 }
 
 #[cfg(test)]

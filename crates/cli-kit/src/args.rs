@@ -9,14 +9,15 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use ottla_client::failure::Failure;
 use ottla_config::{Config, LoadedConfig, SettingInfo, Sources, parse_duration, settings};
 
-use crate::cli::target::NodeAddress;
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_error, printable};
+use crate::target::NodeAddress;
 
 /// The node that is asked, and the form of the answer.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
     #[command(flatten)]
+    /// The cluster.
     pub address: NodeAddress,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
@@ -62,8 +63,10 @@ pub fn wait_time(given: Option<Duration>, default: Duration) -> Duration {
 /// The settings file and the flags that are settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SettingArgs {
-    pub(super) file: Option<PathBuf>,
-    pub(super) flags: Vec<(&'static str, String)>,
+    /// The path of `--config`.
+    pub file: Option<PathBuf>,
+    /// The given flags of settings, with their values.
+    pub flags: Vec<(&'static str, String)>,
 }
 
 impl SettingArgs {
