@@ -2,6 +2,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
+//! | [`feature`] | the commands that a feature adds |
 //! | [`args`], [`examples`] | shared flags; the examples in the help |
 //! | [`target`], [`profiles`], [`connection`] | the cluster that a command names, and its credentials |
 //! | [`runtime`], [`deadline`], [`signals`] | the runtime of a command, and the ways in which it ends early |
@@ -14,6 +15,7 @@ pub mod change_report;
 pub mod connection;
 pub mod deadline;
 pub mod examples;
+pub mod feature;
 pub mod output;
 pub mod profiles;
 pub mod progress;

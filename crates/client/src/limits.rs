@@ -175,3 +175,6 @@ pub const PROBE_ROUNDS: u32 = 3;
 
 /// See [`PROBE_ROUNDS`].
 pub const PROBE_PAUSE: Duration = Duration::from_millis(700);
+
+/// The time for a node's answer to a long operation. The node gives up after two minutes, and says why.
+pub const LONG_ANSWER_WITHIN: Duration = Duration::from_secs(130);

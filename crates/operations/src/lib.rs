@@ -7,8 +7,7 @@
 //! | list, inspect and verify objects | [`objects`] |
 //! | show, run and pause merge and sweep | [`jobs`] |
 //! | show the lag of groups, reset their offsets | [`groups`], [`positions`] |
-//! | export and apply topics, users, ACLs, quotas, schemas and links | [`apply`], [`rule_flaws`] |
-//! | create, watch, verify and switch links | [`links`] |
+//! | export and apply topics, users, ACLs, quotas, schemas and the lists of features | [`apply`], [`rule_flaws`] |
 //! | create, describe and delete cuts | [`cuts`] |
 //! | list, register, delete and import schemas | [`schemas`] |
 //! | estimate the cost of a month | [`cost`] |
@@ -37,14 +36,12 @@ pub mod groups;
 pub mod jobs;
 mod lease;
 mod limits;
-pub mod links;
 mod lost_extents;
 mod object_copies;
 mod object_extents;
 pub mod objects;
 mod offset_gaps;
 
-pub mod pipelines;
 pub mod positions;
 pub mod progress;
 mod restore;

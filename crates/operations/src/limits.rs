@@ -27,20 +27,5 @@ pub const APPLY_BYTES_MAX: u64 = 8 * APPLY_FILE_BYTES_MAX;
 /// The topics of one request for the configs that mark a mirror.
 pub const MIRROR_CONFIG_TOPICS_MAX: usize = 1_000;
 
-/// The time for a node's answer about a link or a pipeline. The node gives up after two minutes, and says why.
-pub const LINK_ANSWER_WITHIN: Duration = Duration::from_secs(130);
-
-/// The pause between two looks at a link, each of which asks its source.
-pub const LINK_POLL_PAUSE: Duration = Duration::from_secs(1);
-
-/// The differences that the verification of a link describes. It counts all.
-pub const LINK_DIFFERENCES_MAX: usize = 100;
-
-/// The lag at which a link counts as keeping up with running producers.
-pub const LINK_RECENT_LAG_MAX: Duration = Duration::from_secs(5);
-
-/// The instances of a pipeline in one response: the most that a node sends.
-pub const PIPELINE_PAGE_INSTANCES: usize = 1_000;
-
 /// The names that an item of the upgrade checklist shows. It counts the others.
 pub const CHECKLIST_NAMES_MAX: usize = 5;

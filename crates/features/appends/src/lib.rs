@@ -26,6 +26,8 @@
 
 pub mod api;
 mod batches;
+#[cfg(feature = "cli")]
+mod cli;
 mod document;
 mod error;
 mod feature;
@@ -38,6 +40,8 @@ mod retries;
 mod service_port;
 mod writer;
 
+#[cfg(feature = "cli")]
+pub use cli::CLI;
 pub use document::{SOURCE_KEY, SOURCE_KIND, SourceSummary, listed_summary, read_summary};
 pub use error::{SourceCause, SourceError, SourceRefusal};
 pub use feature::feature;

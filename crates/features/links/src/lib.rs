@@ -18,6 +18,8 @@
 
 mod admin;
 pub mod api;
+#[cfg(feature = "cli")]
+mod cli;
 mod configs;
 mod error;
 mod extras;
@@ -34,6 +36,8 @@ mod source;
 mod worker;
 
 pub use admin::Links;
+#[cfg(feature = "cli")]
+pub use cli::CLI;
 pub use error::{LinkError, LinkErrorKind};
 pub use feature::feature;
 pub use sealing::LinkSecret;

@@ -26,6 +26,8 @@
 //! | `mapping`, `position`, `options` | a row as a record; values |
 //! | `postgres` | addresses, logins and messages of PostgreSQL |
 
+#[cfg(feature = "cli")]
+mod cli;
 mod decoder;
 mod error;
 mod existing;
@@ -43,6 +45,8 @@ mod sink;
 mod status;
 mod stream;
 
+#[cfg(feature = "cli")]
+pub use cli::CLI;
 pub use error::{OutboxError, OutboxErrorKind};
 pub use options::{ExistingRows, HeaderColumn, OutboxColumns, RelayOptions, TopicTemplate};
 pub use postgres::DatabaseAddress;

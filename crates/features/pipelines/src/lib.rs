@@ -29,6 +29,8 @@
 
 mod admin;
 pub mod api;
+#[cfg(feature = "cli")]
+mod cli;
 mod definition;
 mod engine;
 mod error;
@@ -42,6 +44,8 @@ mod reports;
 mod stored;
 
 pub use admin::Pipelines;
+#[cfg(feature = "cli")]
+pub use cli::CLI;
 pub use definition::{
     PipelineDefinition, PipelineFormat, PipelineStart, StageDefinition, StageOutput,
 };

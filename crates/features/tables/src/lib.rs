@@ -25,6 +25,8 @@
 //! | `folder`, `limits` | a table's files in the object store; bounds |
 
 pub mod api;
+#[cfg(feature = "cli")]
+mod cli;
 mod feature;
 mod observer;
 
@@ -55,6 +57,8 @@ mod writer;
 #[cfg(feature = "iceberg")]
 mod writing_feature;
 
+#[cfg(feature = "cli")]
+pub use cli::CLI;
 pub use feature::feature;
 #[cfg(feature = "iceberg")]
 pub use writing_feature::writing_feature;

@@ -1,25 +1,30 @@
 //! From the text of a file to its documents, in the spellings that people use.
 //!
-//! Each document is read twice. Only the untyped form shows repeated keys, nulls and merge keys. A document that has
+//! Each document is read without types, and then with them. Only the untyped form shows repeated keys, nulls and merge keys. A document that has
 //! nothing to rewrite is then read by its type, which keeps the lines for errors. Any other is read with each scalar
 //! as it is spelt, so that the name `1.10` does not become `1.1`, and is rewritten before it gets its type.
 
 use std::fmt;
 
-use ottla_config::{check_yaml_bounds, list_items, parse_integer};
+use ottla_config::{check_yaml_bounds, list_items, parse_integer, parse_switch};
 use serde::Deserialize;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 use serde_yaml_ng::{Deserializer, Mapping, Value};
 
+use super::lists::DocumentKeys;
 use super::manifest::Manifest;
+use super::resource::Resources;
+
+/// The passes over a document besides those of features: for its keys, and for the lists of the core.
+const CORE_PASSES: usize = 2;
 
 /// The keys whose values are free JSON, in which a number stays a number.
 const FREE_FORM: [&str; 2] = ["metadata", "ruleSet"];
 
 /// The keys of an entry that have a list of words.
-const WORD_LISTS: [&str; 4] = ["operations", "mechanisms", "default", "source"];
+const WORD_LISTS: [&str; 3] = ["operations", "mechanisms", "default"];
 
 /// One document of a file.
 pub enum ApplyDocument {
@@ -30,29 +35,37 @@ pub enum ApplyDocument {
 }
 
 /// The documents of a file, without the empty ones.
-pub fn documents(text: &str) -> Result<Vec<ApplyDocument>, String> {
+pub fn documents(text: &str, resources: &Resources) -> Result<Vec<ApplyDocument>, String> {
     check_yaml_bounds(text)?;
     let mut documents = Vec::new();
-    for (untyped, again) in Deserializer::from_str(text).zip(Deserializer::from_str(text)) {
+    let mut readers: Vec<_> =
+        (0..CORE_PASSES + resources.len()).map(|_| Deserializer::from_str(text)).collect();
+    for untyped in Deserializer::from_str(text) {
+        let mut copies: Vec<_> = readers.iter_mut().filter_map(Iterator::next).collect();
+        let mut again = || copies.pop().expect("each pass has a copy of the document");
         let value = Value::deserialize(untyped).map_err(|error| error.to_string())?;
         if value.is_null() {
             continue;
         }
-        let rewritten = rewrite(value.clone())?;
+        let rewritten = rewrite(value.clone(), resources)?;
         let is_resource = is_resource(&rewritten);
         if !is_resource {
             refuse_nulls(&rewritten, "")?;
         }
         if !is_resource && rewritten == value {
-            let manifest = Manifest::deserialize(again).map_err(|error| error.to_string())?;
+            let manifest = manifest_of(again, resources).map_err(|error| error.to_string())?;
             documents.push(ApplyDocument::Own(manifest));
             continue;
         }
-        let spelt = AsSpelt(&value).deserialize(again).map_err(|error| error.to_string())?;
-        let spelt = rewrite(spelt)?;
+        let spelt = AsSpelt(&value).deserialize(again()).map_err(|error| error.to_string())?;
+        let spelt = rewrite(spelt, resources)?;
         documents.push(match is_resource {
             true => ApplyDocument::Resource(spelt),
-            false => ApplyDocument::Own(typed(&spelt)?),
+            false => {
+                let text = serde_yaml_ng::to_string(&spelt).map_err(|error| error.to_string())?;
+                let manifest = manifest_of(|| Deserializer::from_str(&text), resources);
+                ApplyDocument::Own(manifest.map_err(without_line)?)
+            }
         });
     }
     Ok(documents)
@@ -65,10 +78,31 @@ fn is_resource(document: &Value) -> bool {
 /// Gives a rewritten value its type. An error has the path of its key, but no line: that is not one of the file.
 pub fn typed<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
     let text = serde_yaml_ng::to_string(value).map_err(|error| error.to_string())?;
-    serde_yaml_ng::from_str(&text).map_err(|error| {
-        let message = error.to_string();
-        message.rsplit_once(" at line ").map_or(message.as_str(), |(start, _)| start).to_owned()
-    })
+    serde_yaml_ng::from_str(&text).map_err(without_line)
+}
+
+fn without_line(error: serde_yaml_ng::Error) -> String {
+    let message = error.to_string();
+    message.rsplit_once(" at line ").map_or(message.as_str(), |(start, _)| start).to_owned()
+}
+
+/// Reads a document of Ottla's own format. `copy` returns it anew for each pass.
+fn manifest_of<'a>(
+    mut copy: impl FnMut() -> Deserializer<'a>,
+    resources: &Resources,
+) -> Result<Manifest, serde_yaml_ng::Error> {
+    let keys = DocumentKeys::new(resources);
+    keys.check(copy())?;
+    let mut manifest = Manifest::deserialize(copy())?;
+    for resource in resources.iter() {
+        for list in resource.read(&keys, copy())? {
+            match list.namespace.zip(manifest.namespaces.as_mut()) {
+                Some((at, namespaces)) => namespaces[at].read_lists.push(list),
+                None => manifest.read_lists.push(list),
+            }
+        }
+    }
+    Ok(manifest)
 }
 
 /// A null is what an empty variable leaves in a template, and must not mean a default.
@@ -94,25 +128,27 @@ fn first_null(value: &Value) -> Option<String> {
 }
 
 /// Resolves merge keys, drops the keys that begin with `x-`, and gives each list its one form.
-fn rewrite(mut document: Value) -> Result<Value, String> {
+fn rewrite(mut document: Value, resources: &Resources) -> Result<Value, String> {
     merge(&mut document)?;
     if is_resource(&document) {
         return Ok(document);
     }
     if let Some(lists) = document.as_mapping_mut() {
-        rewrite_lists(lists);
-        entries_of(lists.get_mut("namespaces")).for_each(rewrite_lists);
+        rewrite_lists(lists, resources);
+        entries_of(lists.get_mut("namespaces")).for_each(|lists| rewrite_lists(lists, resources));
     }
     Ok(document)
 }
 
-fn rewrite_lists(lists: &mut Mapping) {
+fn rewrite_lists(lists: &mut Mapping, resources: &Resources) {
     drop_extensions(lists);
     for (kind, list) in lists {
         for entry in entries_of(Some(list)) {
             drop_extensions(entry);
-            if kind.as_str() == Some("pipelines") {
-                rewrite_pipeline(entry);
+            if let Some(resource) =
+                resources.iter().find(|resource| kind.as_str() == Some(resource.key()))
+            {
+                resource.rewrite(entry);
             } else {
                 entry.get_mut("configs").into_iter().for_each(join_lists);
                 split_words(entry, &WORD_LISTS);
@@ -121,25 +157,13 @@ fn rewrite_lists(lists: &mut Mapping) {
     }
 }
 
-/// Also expands an output that is only a name.
-fn rewrite_pipeline(pipeline: &mut Mapping) {
-    split_words(pipeline, &["eventTypes"]);
-    for stage in entries_of(pipeline.get_mut("stages")) {
-        drop_extensions(stage);
-        split_words(stage, &["after", "dependencies", "outputs"]);
-        let outputs = stage.get_mut("outputs").and_then(Value::as_sequence_mut);
-        for output in outputs.into_iter().flatten().filter(|output| !output.is_mapping()) {
-            *output = Mapping::from_iter([("name".into(), output.clone())]).into();
-        }
-    }
-}
-
-fn entries_of(list: Option<&mut Value>) -> impl Iterator<Item = &mut Mapping> {
+/// The entries of a list that are maps.
+pub fn entries_of(list: Option<&mut Value>) -> impl Iterator<Item = &mut Mapping> {
     list.and_then(Value::as_sequence_mut).into_iter().flatten().filter_map(Value::as_mapping_mut)
 }
 
 /// Turns the texts at these keys into lists.
-fn split_words(entry: &mut Mapping, keys: &[&str]) {
+pub fn split_words(entry: &mut Mapping, keys: &[&str]) {
     for key in keys {
         if let Some(value) = entry.get_mut(*key)
             && let Some(words) = value.as_str()
@@ -149,7 +173,8 @@ fn split_words(entry: &mut Mapping, keys: &[&str]) {
     }
 }
 
-fn drop_extensions(entries: &mut Mapping) {
+/// Removes the keys that begin with `x-`, which hold anchors and notes.
+pub fn drop_extensions(entries: &mut Mapping) {
     entries.retain(|key, _| !key.as_str().is_some_and(|key| key.starts_with("x-")));
 }
 
@@ -263,4 +288,10 @@ impl Visitor<'_> for WholeNumberVisitor {
     fn visit_str<E: de::Error>(self, text: &str) -> Result<i128, E> {
         parse_integer(text.trim()).ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
     }
+}
+
+/// Reads a switch in any spelling of the settings.
+pub fn switch<'de, D: de::Deserializer<'de>>(parser: D) -> Result<bool, D::Error> {
+    parse_switch(&String::deserialize(parser)?)
+        .ok_or_else(|| de::Error::custom("expected true or false"))
 }

@@ -13,11 +13,12 @@ use ottla_config::ByteSize;
 use ottla_model::decode_text;
 
 use super::manifest::Declared;
+use super::resource::Resources;
 use crate::limits::{APPLY_BYTES_MAX, APPLY_ENTRIES_MAX, APPLY_FILE_BYTES_MAX};
 
 /// Reads files, directories, and standard input for `-`.
-pub fn read_declared(paths: &[PathBuf]) -> Result<Declared, Failure> {
-    let mut declared = Declared::default();
+pub fn read_declared(paths: &[PathBuf], resources: Resources) -> Result<Declared, Failure> {
+    let mut declared = Declared::new(resources);
     let mut refused = Vec::new();
     for path in paths {
         if path == Path::new(STANDARD_INPUT) || !path.is_dir() {
@@ -130,7 +131,10 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         };
-        let read = || read_declared(&[root.path().to_owned()]).map_err(|error| error.to_string());
+        let read = || {
+            read_declared(&[root.path().to_owned()], Resources::default())
+                .map_err(|error| error.to_string())
+        };
         assert!(read().err().unwrap().contains("has no .yaml"));
         write("a.json", r#"{"type": "string"}"#);
         write("b.yaml", "topics: [{name: b}]\nschemas: [{subject: s, schemaFile: a.json}]");

@@ -3,34 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use ottla_client::acls::principal;
-use ottla_client::credentials::secrets::read_secret_file;
-use ottla_client::quotas::{EntityParts, assignment, entity_parts, entity_text};
-use ottla_client::topic_changes::without_unit;
-use ottla_control_api::topic_configs;
-use ottla_model::{
-    AclBinding, AclOperation, AclPermission, AclResource, NamespaceName, PatternType, ResourceType,
-    ScramMechanism,
-};
-use ottla_pipelines::PipelineDefinition;
-use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
+use ottla_client::failure::Failure;
+use ottla_client::quotas::{EntityParts, entity_text};
+use ottla_model::{AclBinding, NamespaceName};
 use serde::{Deserialize, Serialize};
+use serde_yaml_ng::Mapping;
 
 use super::aliases::DeclaredAlias;
-use super::document::{ApplyDocument, documents, whole_number};
+use super::document::{ApplyDocument, documents};
+use super::entries::stored_topic;
+pub use super::entries::{AclEntry, DeclaredTopic, DeclaredUser, QuotaEntry, UserEntry};
 use super::events::switch;
-use super::links::{DeclaredLink, LinkEntry};
+use super::lists::{DeclaredList, ReadList};
 use super::namespaces::{DeclaredNamespace, NamespaceManifest};
-use super::pipelines::PipelineEntry;
+use super::resource::{Resource, ResourceEntry, Resources};
 use super::schemas::{DeclaredSchemas, SchemaEntry};
 use super::strimzi::{StrimziResources, resources_in, title};
 
-const NOTHING_DECLARED: &str = "expected a list of topics, users, acls, quotas, schemas, links, \
-                                pipelines, aliases or namespaces, or a KafkaTopic or KafkaUser; see `ottla export`";
-
-/// One document. A kind without a list is not managed by it.
-#[derive(Debug, Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+/// One document. A kind without a list is not managed by it. `lists` refuses unknown keys.
+#[derive(Default, Deserialize, Serialize)]
 pub struct Manifest {
     /// The switch of `__ottla_events`.
     #[serde(default, deserialize_with = "switch", skip_serializing_if = "Option::is_none")]
@@ -45,80 +36,16 @@ pub struct Manifest {
     pub(super) quotas: Option<Vec<QuotaEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schemas: Option<Vec<SchemaEntry>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) links: Option<Vec<LinkEntry>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) pipelines: Option<Vec<PipelineEntry>>,
+    /// The lists of features, in an export.
+    #[serde(flatten, skip_deserializing)]
+    pub(super) exported_lists: Mapping,
+    /// The same in a document that was read.
+    #[serde(skip)]
+    pub(super) read_lists: Vec<ReadList>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) aliases: Option<Vec<DeclaredAlias>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) namespaces: Option<Vec<NamespaceManifest>>,
-}
-
-/// A topic.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct DeclaredTopic {
-    pub name: String,
-    #[serde(default, deserialize_with = "whole_number")]
-    pub partitions: Option<i32>,
-    /// Applies when the topic is created.
-    #[serde(default, deserialize_with = "whole_number")]
-    pub replication_factor: Option<i16>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub configs: BTreeMap<String, String>,
-}
-
-/// A user. Without a password it must exist, and stays as it is.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct UserEntry {
-    pub name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub password_file: Option<PathBuf>,
-    #[serde(default)]
-    pub mechanisms: Vec<String>,
-    #[serde(default, deserialize_with = "whole_number")]
-    pub iterations: Option<u32>,
-}
-
-/// The ACLs of one principal on one resource.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct AclEntry {
-    pub principal: String,
-    pub permission: Option<String>,
-    pub host: Option<String>,
-    pub resource_type: String,
-    pub resource_name: Option<String>,
-    pub pattern_type: Option<String>,
-    pub operations: Vec<String>,
-}
-
-/// The quotas of one entity.
-#[derive(Debug, Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct QuotaEntry {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub user: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub client_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ip: Option<String>,
-    /// The parts of the entity that stand for everybody without a quota of their own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub default: Vec<String>,
-    pub limits: BTreeMap<String, String>,
-}
-
-/// A declared user. It has no `Debug`, because of its password.
-pub struct DeclaredUser {
-    pub password: Option<String>,
-    /// The Secret with the password of a KafkaUser.
-    pub secret: Option<String>,
-    /// Empty: both, or those that the user has.
-    pub mechanisms: Vec<ScramMechanism>,
-    pub iterations: Option<u32>,
 }
 
 /// The content of all files, in the forms that brokers store. `None`: no file has that kind.
@@ -130,8 +57,9 @@ pub struct Declared {
     pub(super) acls: Option<BTreeSet<AclBinding>>,
     pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
     pub(super) schemas: Option<DeclaredSchemas>,
-    pub(super) links: Option<BTreeMap<String, DeclaredLink>>,
-    pub(super) pipelines: Option<BTreeMap<String, PipelineDefinition>>,
+    /// The kinds that features add, and their lists by key.
+    pub(super) resources: Resources,
+    pub(super) lists: BTreeMap<&'static str, DeclaredList>,
     pub(super) aliases: Option<BTreeMap<String, DeclaredAlias>>,
     pub(super) namespaces: Option<BTreeMap<NamespaceName, DeclaredNamespace>>,
     /// The files that `schemas` names.
@@ -139,7 +67,29 @@ pub struct Declared {
     pub(super) strimzi: StrimziResources,
 }
 
+/// A list of the core that a feature's entries can add to.
+#[derive(Clone, Copy, Debug)]
+pub enum PrunedKind {
+    /// `acls`
+    Acls,
+    /// `quotas`
+    Quotas,
+    /// `schemas`
+    Schemas,
+}
+
 impl Declared {
+    /// No content yet. The files may have the lists of these features.
+    pub fn new(resources: Resources) -> Self {
+        Self { resources, ..Self::default() }
+    }
+
+    /// The checked entries of a feature, by name. `None`: no file has that list.
+    pub fn list<E: ResourceEntry>(&self) -> Option<&BTreeMap<String, E::Declared>> {
+        let entries = self.lists.get(E::KEY)?.entries.as_ref()?;
+        Some(entries.downcast_ref().expect("a key has one kind of entries"))
+    }
+
     /// Whether a plan needs the schema registry.
     pub fn needs_any_registry(&self, prunes: bool) -> bool {
         self.needs_registry(prunes) || self.nested().any(|inner| inner.needs_registry(prunes))
@@ -147,8 +97,7 @@ impl Declared {
 
     /// Whether a plan needs an admin listener.
     pub fn needs_admin(&self, prunes: bool) -> bool {
-        self.needs_links(prunes)
-            || self.needs_pipelines(prunes)
+        self.planned_resources(prunes).next().is_some()
             || self.aliases.as_ref().is_some_and(|aliases| prunes || !aliases.is_empty())
             || self.namespaces.as_ref().is_some_and(|namespaces| prunes || !namespaces.is_empty())
     }
@@ -158,20 +107,47 @@ impl Declared {
         self.namespaces.iter().flat_map(BTreeMap::values).map(|namespace| &namespace.contents)
     }
 
-    pub(super) fn has_topic(&self, name: &str) -> bool {
+    /// Whether `topics` has an entry of this name.
+    pub fn has_topic(&self, name: &str) -> bool {
         self.topics.as_ref().is_some_and(|topics| topics.contains_key(name))
     }
 
-    pub(super) fn has_link(&self, name: &str) -> bool {
-        self.links.as_ref().is_some_and(|links| links.contains_key(name))
+    /// Whether the files create a topic, as an entry of `topics` or with the entry of a feature.
+    pub fn creates_topic(&self, topic: &str) -> bool {
+        self.has_topic(topic)
+            || self.resources.iter().any(|resource| resource.creates_topic(self, topic))
+    }
+
+    /// Whether `aliases` has an entry of this name.
+    pub fn has_alias(&self, name: &str) -> bool {
+        self.aliases.as_ref().is_some_and(|aliases| aliases.contains_key(name))
+    }
+
+    /// The topic of this namespace that a name leads to, by the declared aliases.
+    pub fn behind_alias<'a>(&'a self, name: &'a str) -> &'a str {
+        let alias = self.aliases.as_ref().and_then(|aliases| aliases.get(name));
+        alias.filter(|alias| alias.from.is_none()).map_or(name, |alias| &alias.topic)
+    }
+
+    /// Whether the files have a list of this kind, even an empty one. `--prune` deletes only such kinds.
+    pub fn manages(&self, kind: PrunedKind) -> bool {
+        match kind {
+            PrunedKind::Acls => self.acls.is_some(),
+            PrunedKind::Quotas => self.quotas.is_some(),
+            PrunedKind::Schemas => self.schemas.is_some(),
+        }
+    }
+
+    pub(super) fn has_mirror_writer(&self, name: &str) -> bool {
+        self.resources.iter().any(|resource| resource.declares_mirror_writer(self, name))
     }
 
     pub(super) fn has_lists(&self) -> bool {
-        let Self { topics, users, acls, quotas, schemas, links, aliases, namespaces, .. } = self;
-        self.pipelines.is_some()
+        let Self { topics, users, acls, quotas, schemas, aliases, namespaces, .. } = self;
+        !self.lists.is_empty()
             || !matches!(
-                (topics, users, acls, quotas, schemas, links, aliases, namespaces),
-                (None, None, None, None, None, None, None, None)
+                (topics, users, acls, quotas, schemas, aliases, namespaces),
+                (None, None, None, None, None, None, None)
             )
     }
 
@@ -180,22 +156,30 @@ impl Declared {
         self.schemas.as_ref().is_some_and(|schemas| prunes || !schemas.entries.is_empty())
     }
 
-    /// Whether its links need an admin listener.
-    pub(super) fn needs_links(&self, prunes: bool) -> bool {
-        self.links.as_ref().is_some_and(|links| prunes || !links.is_empty())
+    /// The kinds of features whose own lists need an admin listener, because a plan may have changes for them.
+    pub(super) fn planned_resources(
+        &self,
+        prunes: bool,
+    ) -> impl Iterator<Item = &'static dyn Resource> {
+        self.resources.iter().copied().filter(move |resource| {
+            self.lists.get(resource.key()).is_some_and(|list| prunes || list.count > 0)
+        })
     }
 
-    /// Whether its own pipelines need an admin listener.
-    pub(super) fn needs_pipelines(&self, prunes: bool) -> bool {
-        self.pipelines.as_ref().is_some_and(|pipelines| prunes || !pipelines.is_empty())
+    fn nothing_declared(&self) -> String {
+        let keys: String =
+            self.resources.iter().map(|resource| format!("{}, ", resource.key())).collect();
+        format!(
+            "expected a list of topics, users, acls, quotas, schemas, {keys}aliases or namespaces, or a KafkaTopic or KafkaUser; see `ottla export`"
+        )
     }
 
     /// Adds the documents of a file. The files that they name are relative to its `directory`.
-    pub(super) fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
+    pub fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
         // A file without a comment or an anchor may have been truncated.
         let mut is_empty =
             !text.lines().any(|line| line.starts_with('#') || line.starts_with("x-"));
-        for document in documents(text)? {
+        for document in documents(text, &self.resources)? {
             match document {
                 ApplyDocument::Own(manifest) => {
                     is_empty &= manifest.is_empty();
@@ -211,7 +195,7 @@ impl Declared {
                 }
             }
         }
-        if is_empty { Err(NOTHING_DECLARED.to_owned()) } else { Ok(()) }
+        if is_empty { Err(self.nothing_declared()) } else { Ok(()) }
     }
 
     pub(super) fn add(&mut self, manifest: Manifest, directory: &Path) -> Result<(), String> {
@@ -222,8 +206,8 @@ impl Declared {
             acls,
             quotas,
             schemas,
-            links,
-            pipelines,
+            read_lists,
+            exported_lists: _,
             aliases,
             namespaces,
         } = manifest;
@@ -231,7 +215,7 @@ impl Declared {
             return Err("events is declared twice; keep one key".to_owned());
         }
         add_all("namespaces", namespaces, &mut self.namespaces, |all, entry| {
-            entry.add_to(all, directory)
+            entry.add_to(all, &self.resources, directory)
         })?;
         add_all("aliases", aliases, &mut self.aliases, |all, entry| {
             insert_once(all, entry.name.clone(), entry.checked()?, Clone::clone)
@@ -245,12 +229,9 @@ impl Declared {
         add_all("users", users, &mut self.users, |all, entry| {
             insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
         })?;
-        add_all("links", links, &mut self.links, |all, entry| {
-            insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
-        })?;
-        add_all("pipelines", pipelines, &mut self.pipelines, |all, entry| {
-            insert_once(all, entry.name.clone(), entry.declared()?, Clone::clone)
-        })?;
+        for ReadList { key, entries, .. } in read_lists {
+            entries.add_to(self.lists.entry(key).or_default(), directory)?;
+        }
         add_all("acls", acls, &mut self.acls, |all, entry| {
             entry.bindings().map(|acls| all.extend(acls))
         })?;
@@ -272,7 +253,7 @@ impl Declared {
             }
         }
         let is_declared = self.has_lists() || self.events.is_some();
-        if is_declared { Ok(()) } else { Err(NOTHING_DECLARED.to_owned()) }
+        if is_declared { Ok(()) } else { Err(self.nothing_declared()) }
     }
 
     fn check_names(&self) -> Result<(), String> {
@@ -285,6 +266,25 @@ impl Declared {
 }
 
 impl Manifest {
+    /// The names of its topics.
+    pub fn topic_names(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().flatten().map(|topic| topic.name.as_str())
+    }
+
+    /// Removes the other topics, which the entry of a feature creates.
+    pub fn retain_topics(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.topics.iter_mut().for_each(|topics| topics.retain(|topic| is_kept(&topic.name)));
+    }
+
+    /// Adds the list of a feature, unless it is empty.
+    pub fn set_list<E: ResourceEntry + Serialize>(&mut self, entries: &[E]) -> Result<(), Failure> {
+        if !entries.is_empty() {
+            let list = serde_yaml_ng::to_value(entries).map_err(Failure::new)?;
+            self.exported_lists.insert(E::KEY.into(), list);
+        }
+        Ok(())
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         matches!(
             self,
@@ -295,12 +295,11 @@ impl Manifest {
                 acls: None,
                 quotas: None,
                 schemas: None,
-                links: None,
-                pipelines: None,
                 aliases: None,
-                namespaces: None
+                namespaces: None,
+                ..
             }
-        )
+        ) && self.read_lists.is_empty()
     }
 }
 
@@ -331,7 +330,7 @@ fn add_all<Entry, All: Default>(
         .try_for_each(|(at, entry)| add(all, entry).map_err(|why| format!("{kind}[{at}]: {why}")))
 }
 
-fn insert_once<K: Ord, V>(
+pub(super) fn insert_once<K: Ord, V>(
     all: &mut BTreeMap<K, V>,
     key: K,
     value: V,
@@ -341,106 +340,5 @@ fn insert_once<K: Ord, V>(
     match all.insert(key, value) {
         None => Ok(()),
         Some(_) => Err(format!("{name} is declared twice; keep one entry")),
-    }
-}
-
-/// The topic with its configs as brokers store them. The broker judges those that this release does not accept.
-fn stored_topic(mut topic: DeclaredTopic) -> DeclaredTopic {
-    for (name, value) in &mut topic.configs {
-        *value = without_unit(name, value);
-        let stored = topic_configs::check([(name.as_str(), Some(value.as_str()))]).ok();
-        if let Some(stored) = stored.and_then(|stored| stored.into_values().next()) {
-            *value = stored;
-        }
-    }
-    topic
-}
-
-/// The value of this name among all.
-fn one_of<T: std::fmt::Display>(
-    key: &str,
-    name: &str,
-    all: &[T],
-    of_name: fn(&str) -> Option<T>,
-) -> Result<T, String> {
-    of_name(name).ok_or_else(|| {
-        let all: Vec<String> = all.iter().map(T::to_string).collect();
-        format!("{key} has {name:?}; expected one of {}", all.join(", "))
-    })
-}
-
-impl UserEntry {
-    fn declared(&self, directory: &Path) -> Result<DeclaredUser, String> {
-        if self.name.is_empty() || self.name.starts_with("User:") {
-            return Err("name must be a user's name, without User:".to_owned());
-        }
-        if self.iterations.is_some_and(|count| !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&count))
-        {
-            return Err(format!("iterations must be from {ITERATIONS_MIN} to {ITERATIONS_MAX}"));
-        }
-        let mechanism = |name: &String| {
-            one_of("mechanisms", name, ScramMechanism::ALL, ScramMechanism::of_name)
-        };
-        let mechanisms = self.mechanisms.iter().map(mechanism).collect::<Result<_, _>>()?;
-        let path =
-            self.password_file.as_ref().map(|file| Path::new(".").join(directory).join(file));
-        let password = path.map(|path| read_secret_file(&path)).transpose();
-        let password = password.map_err(|failure| failure.to_string())?;
-        Ok(DeclaredUser { password, secret: None, mechanisms, iterations: self.iterations })
-    }
-}
-
-impl AclEntry {
-    fn bindings(&self) -> Result<Vec<AclBinding>, String> {
-        let kind =
-            one_of("resourceType", &self.resource_type, ResourceType::ALL, ResourceType::of_name)?;
-        let name = match (&self.resource_name, kind) {
-            (Some(name), _) => name.as_str().into(),
-            (None, ResourceType::Cluster) => AclResource::CLUSTER_NAME.into(),
-            (None, _) => return Err("resourceName is missing; '*' stands for all".to_owned()),
-        };
-        let pattern = self.pattern_type.as_deref().unwrap_or("literal");
-        let pattern = one_of("patternType", pattern, PatternType::ALL, PatternType::of_name)?;
-        let permission = self.permission.as_deref().unwrap_or("allow");
-        let permission =
-            one_of("permission", permission, AclPermission::ALL, AclPermission::of_name)?;
-        let principal = principal(&self.principal).map_err(|failure| failure.to_string())?;
-        if self.operations.is_empty() {
-            return Err("operations is empty; list some, such as read or all".to_owned());
-        }
-        let binding = |operation: &String| {
-            Ok(AclBinding {
-                resource: AclResource { kind, pattern, name: Clone::clone(&name) },
-                principal: principal.clone(),
-                host: self.host.as_deref().unwrap_or(AclBinding::WILDCARD).into(),
-                operation: one_of(
-                    "operations",
-                    operation,
-                    AclOperation::ALL,
-                    AclOperation::of_name,
-                )?,
-                permission,
-            })
-        };
-        self.operations.iter().map(binding).collect()
-    }
-}
-
-impl QuotaEntry {
-    fn entity(&self) -> Result<EntityParts, String> {
-        let named = [("user", &self.user), ("client-id", &self.client_id), ("ip", &self.ip)];
-        let name =
-            named.iter().filter_map(|(kind, name)| Some(format!("{kind}={}", name.as_ref()?)));
-        let default = self.default.iter().map(|kind| kind.replace("clientId", "client-id"));
-        let parts = entity_parts(&Vec::from_iter(name), &Vec::from_iter(default));
-        parts.ok().filter(|parts| !parts.is_empty()).ok_or_else(|| {
-            "name each of user, clientId and ip at most once, as a key or in the list default"
-                .into()
-        })
-    }
-
-    fn values(&self) -> Result<BTreeMap<String, f64>, String> {
-        let values = self.limits.iter().map(|(name, value)| assignment(&format!("{name}={value}")));
-        values.collect::<Result<_, _>>().map_err(|failure| failure.to_string())
     }
 }

@@ -1,25 +1,28 @@
-//! Topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces as a file: its export, and the plan that brings a cluster to it.
+//! Topics, users, ACLs, quotas, schemas, aliases, namespaces and the [`Resource`]s of features as a file: its export, and the plan that brings a cluster to it.
 
 mod aliases;
 mod document;
+mod entries;
 mod events;
 mod files;
-mod links;
+mod lists;
 mod manifest;
 mod migration;
+mod mirrors;
 mod namespaces;
-mod pipelines;
 mod plan;
 mod present;
+mod resource;
 mod schemas;
 mod strimzi;
 #[cfg(test)]
 mod tests;
 mod whole;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use links::{LinkChanges, TopicsOfLinks};
+use mirrors::TopicsOfLinks;
+use ottla_client::admin::NodeClient;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::ClientLogin;
 use ottla_client::failure::{Failure, FailureKind};
@@ -31,16 +34,20 @@ use plan::{ApplyPlan, PlanStep};
 use present::Present;
 use schemas::SchemaPlan;
 
-use crate::links::LinkClient;
 use crate::rule_flaws::{entity_warning, warn_of_doubts};
 
+pub use document::{drop_extensions, entries_of, split_words, switch, whole_number};
 pub use events::export_events;
 pub use files::read_declared;
-pub use manifest::{Declared, Manifest};
+pub use lists::{DocumentKeys, ReadList};
+pub use manifest::{Declared, DeclaredTopic, Manifest, PrunedKind};
 pub use migration::MigrationPhase;
+pub use mirrors::{has_mirrors, is_pruned};
 pub use namespaces::{export_aliases, export_namespaces};
-pub use pipelines::export_pipelines;
 pub use plan::PlanLine;
+pub use resource::{
+    Resource, ResourceChange, ResourceEntry, ResourcePhase, ResourcePlan, ResourceSurvey, Resources,
+};
 pub use whole::{ApplyInput, ScopedPlanLine, WholePlan};
 
 /// The steps to a declared state, which the brokers have validated.
@@ -71,40 +78,36 @@ pub async fn export_schemas(
     Ok(())
 }
 
-/// Whether a link mirrors one of a manifest's topics.
-pub async fn has_mirrors(client: &mut ClusterClient, manifest: &Manifest) -> Result<bool, Failure> {
-    let names: Vec<&String> = manifest.topics.iter().flatten().map(|topic| &topic.name).collect();
-    Ok(!TopicsOfLinks::read(client, &names, |_| false).await?.mirrors.is_empty())
-}
-
-/// Adds the links of a cluster to a manifest, without their client options.
-pub async fn export_links(links: &LinkClient, manifest: &mut Manifest) -> Result<(), Failure> {
-    let entries: Vec<_> = links.list().await?.into_iter().map(Into::into).collect();
-    manifest.links = Some(entries).filter(|entries| !entries.is_empty());
-    Ok(())
-}
-
 /// Plans the way to the declared state. With `prunes`, it deletes what is not declared.
-/// The caller passes a `registry` if [`Declared::needs_registry`], and `links` if [`Declared::needs_links`].
+/// The caller passes a `registry` if [`Declared::needs_registry`], and `admin` if [`Declared::needs_admin`].
 async fn checked_plan(
     client: &mut ClusterClient,
     registry: Option<&RegistryClient>,
-    links: Option<&LinkClient>,
+    admin: Option<&NodeClient>,
     declared: &Declared,
     prunes: bool,
 ) -> Result<CheckedPlan, Failure> {
-    assert_eq!(links.is_some(), declared.needs_links(prunes), "links need an admin listener");
     let mut present = Present::read(client, Some(declared), None).await?;
-    let mut link_changes = match links {
-        Some(links) => Box::pin(LinkChanges::plan(links, declared, &present, prunes)).await?,
-        None => LinkChanges::default(),
-    };
+    let mut declared_topics = declared.topics.iter().flat_map(BTreeMap::keys);
+    let may_lack_topics = declared_topics.any(|name| !present.topics.contains_key(name));
+    let mut of_features = Vec::new();
+    let resources = declared.planned_resources(prunes);
+    for resource in resources.filter(|resource| resource.phase() == ResourcePhase::AmongTopics) {
+        let admin = admin.expect("the list of a feature needs an admin listener");
+        let survey = ResourceSurvey { client, admin, declared, prunes, may_lack_topics };
+        of_features.push((admin, resource.plan(survey).await?));
+    }
     present.of_links = topics_of_links(client, declared, &present, prunes).await?;
-    present.of_links.mirrors.append(&mut link_changes.pending);
+    for (_, changes) in &mut of_features {
+        present.of_links.mirrors.append(&mut changes.pending_mirrors);
+    }
     let changed = changed_passwords(client, declared, &present).await?;
     let mut plan = ApplyPlan::new(declared, &present, &changed, prunes);
-    let importer = link_changes.importer.take();
-    plan.add_links(link_changes);
+    let mut importer = None;
+    for (admin, mut changes) in of_features {
+        importer = changes.schema_importer.take().or(importer);
+        plan.add_resource(admin, changes);
+    }
     assert_eq!(registry.is_some(), declared.needs_registry(prunes), "schemas need a registry");
     if let Some((registry, schemas)) = registry.zip(declared.schemas.as_ref()) {
         let mut schemas = Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?;
@@ -150,10 +153,15 @@ async fn topics_of_links(
 ) -> Result<TopicsOfLinks, Failure> {
     let mut names: BTreeSet<&String> = present.topics.keys().filter(|_| prunes).collect();
     // A link may have created a declared topic since the cluster's topics were read.
-    let is_concerned =
-        |name: &&String| declared.links.is_some() || present.topics.contains_key(*name);
+    let is_among_topics = |resource: &&dyn Resource| {
+        resource.phase() == ResourcePhase::AmongTopics
+            && declared.lists.contains_key(resource.key())
+    };
+    let may_mirror = declared.resources.iter().any(is_among_topics);
+    let is_concerned = |name: &&String| may_mirror || present.topics.contains_key(*name);
     names.extend(declared.topics.iter().flat_map(|topics| topics.keys()).filter(is_concerned));
-    TopicsOfLinks::read(client, &Vec::from_iter(names), |link| declared.has_link(link)).await
+    TopicsOfLinks::read(client, &Vec::from_iter(names), |link| declared.has_mirror_writer(link))
+        .await
 }
 
 /// The present users whose declared password does not log in. Brokers disclose no hash to compare with.

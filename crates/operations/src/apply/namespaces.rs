@@ -13,15 +13,15 @@ use ottla_model::NamespaceName;
 use serde::{Deserialize, Serialize};
 
 use super::aliases::DeclaredAlias;
+use super::lists::ReadList;
 use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
-use super::pipelines::{PipelineEntry, export_pipelines};
 use super::plan::PlanLine;
+use super::resource::{ResourcePhase, Resources};
 use super::schemas::SchemaEntry;
 use super::{export, export_schemas};
 
 /// A namespace. As in a document, a kind without a list is not managed. Several entries of one name add up.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Deserialize, Serialize)]
 pub struct NamespaceManifest {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,8 +38,10 @@ pub struct NamespaceManifest {
     quotas: Option<Vec<QuotaEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     schemas: Option<Vec<SchemaEntry>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pipelines: Option<Vec<PipelineEntry>>,
+    #[serde(flatten, skip_deserializing)]
+    exported_lists: serde_yaml_ng::Mapping,
+    #[serde(skip)]
+    pub(super) read_lists: Vec<ReadList>,
 }
 
 /// All entries of one namespace.
@@ -73,9 +75,12 @@ impl NamespaceManifest {
     pub fn add_to(
         self,
         all: &mut BTreeMap<NamespaceName, DeclaredNamespace>,
+        resources: &Resources,
         directory: &Path,
     ) -> Result<(), String> {
-        let Self { name, limits, topics, aliases, users, acls, quotas, schemas, pipelines } = self;
+        let Self {
+            name, limits, topics, aliases, users, acls, quotas, schemas, read_lists, ..
+        } = self;
         let name = NamespaceName::new(&name).map_err(|error| error.to_string())?;
         let contents = Manifest {
             topics,
@@ -84,13 +89,16 @@ impl NamespaceManifest {
             acls,
             quotas,
             schemas,
-            pipelines,
+            read_lists,
             ..Manifest::default()
         };
         if name.is_default() && !contents.is_empty() {
             return Err("default has only limits here; its lists stand at the top".to_owned());
         }
-        let declared = all.entry(name).or_default();
+        let declared = all.entry(name).or_insert_with(|| DeclaredNamespace {
+            limits: None,
+            contents: Declared::new(resources.clone()),
+        });
         if let Some(limits) = limits
             && declared.limits.replace(namespace_limits::check(&limits)?).is_some()
         {
@@ -100,9 +108,21 @@ impl NamespaceManifest {
     }
 
     fn new(row: NamespaceRow, contents: Manifest) -> Self {
-        let Manifest { topics, aliases, users, acls, quotas, schemas, pipelines, .. } = contents;
+        let Manifest { topics, aliases, users, acls, quotas, schemas, exported_lists, .. } =
+            contents;
         let limits = Some(row.limits);
-        Self { name: row.name, limits, topics, aliases, users, acls, quotas, schemas, pipelines }
+        Self {
+            name: row.name,
+            limits,
+            topics,
+            aliases,
+            users,
+            acls,
+            quotas,
+            schemas,
+            exported_lists,
+            read_lists: Vec::new(),
+        }
     }
 }
 
@@ -191,6 +211,7 @@ pub async fn export_namespaces(
     client: &ClusterClient,
     admin: &NodeClient,
     registry: Option<&RegistryClient>,
+    resources: &Resources,
     rows: Vec<NamespaceRow>,
     manifest: &mut Manifest,
 ) -> Result<(), Failure> {
@@ -207,8 +228,12 @@ pub async fn export_namespaces(
         }
         let mut contents = export(&mut client.within(&name).await?, None).await?;
         export_aliases(&admin.within(&name), &mut contents).await?;
-        if contents.has_pipeline_topics() {
-            export_pipelines(admin.within(&name), &mut contents).await?;
+        for resource in
+            resources.iter().filter(|resource| resource.phase() == ResourcePhase::AroundTopics)
+        {
+            if resource.may_have_entries(&contents) {
+                resource.export(admin.within(&name), &mut contents).await?;
+            }
         }
         if let Some(registry) = registry {
             export_schemas(&registry.within(&name), &mut contents).await?;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_client::acls::{create_acls, delete_acls};
+use ottla_client::admin::NodeClient;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::quotas::{EntityParts, QuotaRow, alter, alteration, entity_text};
@@ -14,18 +15,14 @@ use ottla_client::topic_changes::{
 };
 use ottla_client::users::{CredentialRow, UserRow, delete_user, set_password};
 use ottla_control_api::topic_configs::GROWTH_MAX;
-use ottla_links::LinkDefinition;
-use ottla_links::reports::CreateLinkOptions;
 use ottla_model::{AclBinding, ScramMechanism, counted};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
 
-use super::links::LinkChanges;
 use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
-use super::pipelines::is_left_to_pipeline;
 use super::present::Present;
+use super::resource::{ResourceChange, ResourcePlan};
 use super::schemas::SchemaPlan;
-use crate::links::LinkClient;
 use crate::rule_flaws::{acl_flaw, entity_flaw};
 
 /// One change of a cluster.
@@ -53,12 +50,8 @@ pub enum PlanStep {
     },
     CreateAcls(Vec<AclBinding>),
     AddSchemas(Arc<SchemaPlan>),
-    SetLink {
-        client: LinkClient,
-        definition: Box<LinkDefinition>,
-        is_new: bool,
-    },
-    DeleteLink(LinkClient, String),
+    AddResource(NodeClient, Box<dyn ResourceChange>),
+    DeleteResource(NodeClient, Box<dyn ResourceChange>),
     DeleteSchemas(Arc<SchemaPlan>),
     DeleteAcls(Vec<AclBinding>),
     DeleteQuotas(QuotaRow),
@@ -71,7 +64,7 @@ pub enum PlanStep {
 pub struct PlanLine {
     /// `create`, `update` or `delete`.
     pub action: &'static str,
-    /// `topic`, `config`, `user`, `acl`, `quota`, `schema`, `compatibility`, `link`, `pipeline`, `alias`, `namespace` or `limit`.
+    /// `topic`, `config`, `user`, `acl`, `quota`, `schema`, `compatibility`, `alias`, `namespace`, `limit`, or the kind of a feature.
     pub kind: &'static str,
     /// Its subject.
     pub name: String,
@@ -111,7 +104,11 @@ impl ApplyPlan {
         let mut deletions = std::mem::take(&mut plan.deletions);
         let unmanaged = &declared.strimzi.unmanaged;
         let is_kept = |name: &String| {
-            unmanaged.contains(name) || is_left_to_pipeline(name, declared, &present.topics)
+            unmanaged.contains(name)
+                || declared
+                    .resources
+                    .iter()
+                    .any(|resource| resource.keeps_topic(declared, name, &present.topics))
         };
         deletions.retain(|step| !matches!(step, PlanStep::DeleteTopic(name) if is_kept(name)));
         plan.steps.extend(deletions.into_iter().filter(|_| prunes));
@@ -125,20 +122,30 @@ impl ApplyPlan {
         self.insert([PlanStep::AddSchemas(Arc::clone(&schemas)), PlanStep::DeleteSchemas(schemas)]);
     }
 
-    /// Adds the changes of links, at the same place.
-    pub fn add_links(&mut self, mut links: LinkChanges) {
-        self.errors.append(&mut links.errors);
-        self.notes.append(&mut links.notes);
-        self.insert(links.additions.into_iter().chain(links.deletions));
+    /// Adds the changes of a feature, at the same place.
+    pub fn add_resource(&mut self, admin: &NodeClient, mut plan: ResourcePlan) {
+        self.errors.append(&mut plan.errors);
+        self.notes.append(&mut plan.notes);
+        let additions =
+            plan.additions.into_iter().map(|change| PlanStep::AddResource(admin.clone(), change));
+        let deletions = plan
+            .deletions
+            .into_iter()
+            .map(|change| PlanStep::DeleteResource(admin.clone(), change));
+        self.insert(additions.chain(deletions));
     }
 
     /// Inserts steps before the first deletion.
     fn insert(&mut self, steps: impl IntoIterator<Item = PlanStep>) {
-        use PlanStep::{DeleteAcls, DeleteLink, DeleteQuotas, DeleteTopic, DeleteUser};
+        use PlanStep::{DeleteAcls, DeleteQuotas, DeleteResource, DeleteTopic, DeleteUser};
         let is_deletion = |step: &PlanStep| {
             matches!(
                 step,
-                DeleteLink(..) | DeleteAcls(_) | DeleteQuotas(_) | DeleteUser(_) | DeleteTopic(_)
+                DeleteResource(..)
+                    | DeleteAcls(_)
+                    | DeleteQuotas(_)
+                    | DeleteUser(_)
+                    | DeleteTopic(_)
             )
         };
         let position = self.steps.iter().position(is_deletion).unwrap_or(self.steps.len());
@@ -336,13 +343,7 @@ impl PlanStep {
             Self::CreateAcls(acls) => of_acls("create", acls),
             Self::AddSchemas(schemas) => schemas.addition_lines(),
             Self::DeleteSchemas(schemas) => schemas.deletion_lines(),
-            Self::SetLink { definition, is_new, .. } => {
-                let detail = format!("from {}", definition.settings.source.join(","));
-                vec![line(setting(*is_new), "link", &definition.name, detail)]
-            }
-            Self::DeleteLink(_, name) => {
-                vec![line("delete", "link", name, "its mirrors stay read-only".into())]
-            }
+            Self::AddResource(_, change) | Self::DeleteResource(_, change) => change.lines(),
             Self::DeleteAcls(acls) => of_acls("delete", acls),
             Self::DeleteQuotas(row) => of_quotas("delete", row),
             Self::DeleteUser(user) => vec![line("delete", "user", &user.name, String::new())],
@@ -386,11 +387,9 @@ impl PlanStep {
             Self::CreateAcls(acls) => create_acls(client, acls).await,
             Self::AddSchemas(schemas) => Box::pin(schemas.add()).await,
             Self::DeleteSchemas(schemas) => Box::pin(schemas.delete()).await,
-            Self::SetLink { client, definition, is_new } => {
-                let options = CreateLinkOptions { replace: !is_new, reverse: false };
-                Box::pin(client.create(definition, options)).await.map(drop)
+            Self::AddResource(admin, change) | Self::DeleteResource(admin, change) => {
+                change.run(admin).await
             }
-            Self::DeleteLink(client, name) => Box::pin(client.delete(name)).await.map(drop),
             Self::DeleteAcls(acls) => delete_acls(client, acls).await,
             Self::DeleteUser(user) => delete_user(client, user).await,
             Self::DeleteTopic(name) => delete_topic(client, name).await,

@@ -12,9 +12,9 @@ use ottla_client::users::{UserRow, users};
 use ottla_model::AclBinding;
 
 use super::aliases::ALIAS_OF_CONFIG;
-use super::links::TopicsOfLinks;
 use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
 use super::migration::MigrationPhase;
+use super::mirrors::TopicsOfLinks;
 
 /// See the module. A kind that was not read is empty.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
-//! The plan of all files: namespaces, the lists at the top, the lists inside each namespace, aliases and pipelines.
+//! The plan of all files: namespaces, the lists at the top, the lists inside each namespace, aliases and the lists of features.
 //!
 //! Aliases are deleted first and created last, because a topic with an alias cannot be deleted, and an alias needs its
 //! topic. No broker can validate the contents of a namespace that does not exist yet. They are planned again once it does.
-//! Pipelines need their topics and aliases too, so they are deleted before all those and created after them.
+//! A kind that needs topics and aliases, as a pipeline does, is deleted before all those and created after them.
 //! Events are turned on first and off last, so that the plan's changes have theirs.
 
 use ottla_client::admin::NodeClient;
@@ -20,11 +20,10 @@ use super::aliases::{AliasChanges, AliasStep};
 use super::events::{needs_switch, switch_line};
 use super::manifest::Declared;
 use super::namespaces::{NamespacePlanStep, is_operators};
-use super::pipelines::{PipelinePlan, PipelinePlanStep};
 use super::plan::{ApplyPlan, PlanLine, PlanStep};
 use super::present::Present;
+use super::resource::{ResourceChange, ResourcePhase, ResourcePlan, ResourceSurvey};
 use super::{CheckedPlan, carry_out, checked_plan};
-use crate::links::LinkClient;
 
 /// The files of `ottla apply`, and the ports that they need besides a broker's.
 #[derive(Clone, Copy)]
@@ -61,7 +60,7 @@ enum PlanStage<'a> {
     Events { turns_on: bool },
     Namespace(NamespacePlanStep),
     Alias(Option<&'a NamespaceName>, AliasStep),
-    Pipeline(Option<&'a NamespaceName>, PipelinePlanStep<'a>),
+    Resource(Option<&'a NamespaceName>, Box<dyn ResourceChange>),
     Lists(Option<&'a NamespaceName>, CheckedPlan),
     NewLists { name: &'a NamespaceName, contents: &'a Declared, preview: Vec<PlanLine> },
 }
@@ -171,10 +170,11 @@ impl<'a> WholePlan<'a> {
             PlanStage::Namespace(step) => step.run(admin()).await,
             PlanStage::Alias(None, step) => step.run(admin()).await,
             PlanStage::Alias(Some(name), step) => step.run(&admin().within(name)).await,
-            PlanStage::Pipeline(None, step) => step.run(admin().clone()).await,
-            PlanStage::Pipeline(Some(name), step) => {
-                step.run(admin().within(name)).await.map_err(|failure| in_namespace(name, &failure))
-            }
+            PlanStage::Resource(None, step) => step.run(admin()).await,
+            PlanStage::Resource(Some(name), step) => step
+                .run(&admin().within(name))
+                .await
+                .map_err(|failure| in_namespace(name, &failure)),
             PlanStage::Lists(None, plan) => carry_out(client, plan).await,
             PlanStage::Lists(Some(name), plan) => {
                 let done = carry_out(&mut client.within(name).await?, plan).await;
@@ -204,10 +204,7 @@ impl ApplyInput<'_> {
             Some(name) => registry.within(name),
             None => registry.clone(),
         });
-        let links = self.admin.filter(|_| declared.needs_links(self.prunes));
-        let links = links.cloned().map(LinkClient::new);
-        Box::pin(checked_plan(client, registry.as_ref(), links.as_ref(), declared, self.prunes))
-            .await
+        Box::pin(checked_plan(client, registry.as_ref(), self.admin, declared, self.prunes)).await
     }
 }
 
@@ -255,9 +252,15 @@ impl<'a> StageDraft<'a> {
         if declared.aliases.is_some() {
             self.plan_aliases(client, &admin, namespace, declared, input.prunes).await?;
         }
-        if declared.needs_pipelines(input.prunes) {
-            let plan = Box::pin(PipelinePlan::new(client, admin, declared, input.prunes)).await?;
-            self.add_pipelines(namespace, declared, plan);
+        let prunes = input.prunes;
+        let resources = declared.planned_resources(prunes);
+        for resource in resources.filter(|resource| resource.phase() == ResourcePhase::AroundTopics)
+        {
+            let survey =
+                ResourceSurvey { client, admin: &admin, declared, prunes, may_lack_topics: true };
+            let plan = resource.plan(survey).await?;
+            plan.notes.iter().for_each(|note| client.note(&printable(&format!("note: {note}"))));
+            self.add_resource(namespace, declared, plan);
         }
         Ok(())
     }
@@ -318,18 +321,20 @@ impl<'a> StageDraft<'a> {
             }
         }
         self.add_aliases(Some(name), changes);
-        self.add_pipelines(Some(name), contents, PipelinePlan::in_new_namespace(contents));
+        for resource in contents.planned_resources(prunes) {
+            self.add_resource(Some(name), contents, resource.plan_in_new_namespace(contents));
+        }
     }
 
-    /// Adds pipelines after the aliases of their namespace. An alias of a pipeline's topic begins after that pipeline, and
-    /// ends before it.
-    fn add_pipelines(
+    /// Adds the changes of a feature after the aliases of their namespace. An alias of a topic that an entry creates begins
+    /// after that entry, and ends before it.
+    fn add_resource(
         &mut self,
         namespace: Option<&'a NamespaceName>,
         declared: &Declared,
-        plan: PipelinePlan<'a>,
+        plan: ResourcePlan,
     ) {
-        let stage = |step| PlanStage::Pipeline(namespace, step);
+        let stage = |step| PlanStage::Resource(namespace, step);
         let is_alias =
             |stage: &PlanStage<'_>| matches!(stage, PlanStage::Alias(of, _) if *of == namespace);
         let at = self.first.iter().rposition(is_alias).map_or(0, |last| last + 1);
@@ -339,7 +344,7 @@ impl<'a> StageDraft<'a> {
                 PlanStage::Alias(of, AliasStep::Create(alias)) if *of == namespace => {
                     alias.from.is_none()
                         && !declared.has_topic(&alias.topic)
-                        && step.creates(&alias.topic)
+                        && step.creates_topic(&alias.topic)
                 }
                 _ => false,
             };
@@ -388,7 +393,7 @@ impl PlanStage<'_> {
             Self::Events { turns_on } => scoped(None, vec![switch_line(*turns_on)]),
             Self::Namespace(step) => scoped(None, step.lines()),
             Self::Alias(namespace, step) => scoped(*namespace, vec![step.line()]),
-            Self::Pipeline(namespace, step) => scoped(*namespace, step.lines()),
+            Self::Resource(namespace, step) => scoped(*namespace, step.lines()),
             Self::Lists(namespace, plan) => scoped(*namespace, plan.lines()),
             Self::NewLists { name, preview, .. } => scoped(Some(name), preview.clone()),
         }

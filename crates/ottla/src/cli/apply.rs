@@ -21,12 +21,11 @@ use ottla_client::registry::{AdvertisedRegistry, RegistryClient};
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_model::admin_port::ADMIN_LISTEN_CONFIG;
 use ottla_operations::apply::{
-    ApplyInput, Declared, Manifest, MigrationPhase, ScopedPlanLine, WholePlan, export,
-    export_aliases, export_events, export_links, export_namespaces, export_pipelines,
-    export_schemas, has_mirrors, read_declared, yaml,
+    ApplyInput, Declared, Manifest, MigrationPhase, ResourcePhase, ScopedPlanLine, WholePlan,
+    export, export_aliases, export_events, export_namespaces, export_schemas, read_declared, yaml,
 };
-use ottla_operations::links::LinkClient;
 
+use crate::cli::features::resources;
 use crate::cli::topic::change::connect;
 
 /// The examples in the help of both commands.
@@ -137,27 +136,23 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
         return Ok(manifest);
     }
     let is_inside = client.context().security.namespace.name().is_some();
-    if !is_inside {
-        let added =
-            async { export_links(&LinkClient::new(address.admin().await?), &mut manifest).await };
-        // The user of a namespace may list no links, and has none.
+    let resources = resources();
+    for resource in resources.iter() {
+        let is_elsewhere = is_inside && resource.phase() == ResourcePhase::AmongTopics;
+        if is_elsewhere || !resource.may_have_entries(&manifest) {
+            continue;
+        }
+        let added = async { resource.export(address.admin().await?, &mut manifest).await };
         if let Err(failure) = Box::pin(added).await
-            && (!(failure.is_denied() || failure.is_not_found())
-                || has_mirrors(&mut client, &manifest).await?)
+            && resource.is_missed(&mut client, &manifest, &failure).await?
         {
-            warn_of_omission("links", &failure);
+            warn_of_omission(resource.key(), &failure);
         }
     }
     match Box::pin(export_events(&mut client, &mut manifest)).await {
         // The switch is no part of a namespace's file.
         Err(failure) if failure.is_denied() => {}
         added => added?,
-    }
-    if manifest.has_pipeline_topics() {
-        let added = async { export_pipelines(address.admin().await?, &mut manifest).await };
-        if let Err(failure) = Box::pin(added).await {
-            warn_of_omission("pipelines", &failure);
-        }
     }
     let listed = async {
         let admin = address.admin().await?;
@@ -167,7 +162,14 @@ async fn manifest_of(args: &ExportArgs) -> Result<Manifest, Failure> {
     };
     match Box::pin(listed).await {
         Ok((admin, rows)) => {
-            let added = export_namespaces(&client, &admin, registry.as_ref(), rows, &mut manifest);
+            let added = export_namespaces(
+                &client,
+                &admin,
+                registry.as_ref(),
+                &resources,
+                rows,
+                &mut manifest,
+            );
             match Box::pin(added).await {
                 // A user that only reads may enter no namespace.
                 Err(failure) if failure.is_denied() || failure.is_not_found() => {
@@ -220,7 +222,7 @@ async fn add_schemas(
 
 /// Brings a cluster to the state that files declare.
 pub fn run_apply(args: &ApplyArgs) -> Result<(), Failure> {
-    let declared = read_declared(&args.file)?;
+    let declared = read_declared(&args.file, resources())?;
     block_on(Box::pin(apply(args, &declared)))
 }
 

@@ -14,27 +14,23 @@ mod cut;
 mod debug;
 mod docs;
 mod doctor;
+mod features;
 mod fsck;
 mod group;
 mod job;
-mod link;
 mod merge;
 mod namespace;
 mod node;
 mod object;
 mod object_store;
-mod outbox;
-mod pipeline;
 mod profile;
 mod quorum;
 mod quota;
 
 mod schema;
 mod server;
-mod source;
 mod storage;
 mod sweep;
-mod table;
 #[cfg(test)]
 mod target_tests;
 #[cfg(test)]
@@ -57,9 +53,9 @@ use controller::ControllerCommand;
 use conventions::{in_parsing_order, timeout_of, with_conventions};
 use cut::CutCommand;
 use debug::DebugCommand;
+use features::{CLI_FEATURES, FeatureCommands};
 use fsck::CheckArgs;
 use group::GroupCommand;
-use link::LinkCommand;
 use merge::MergeCommand;
 use node::NodeCommand;
 use object::StoredObjectCommand;
@@ -161,33 +157,8 @@ pub enum Subcommands {
     /// Manage the quotas of users, client ids and addresses.
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Mirror another Kafka cluster with the same offsets, and switch over to the mirrors.
-    ///
-    /// These commands use the admin listener of a broker. `list` and `status` need DESCRIBE on the
-    /// cluster, and all others ALTER.
-    #[command(subcommand)]
-    Link(LinkCommand),
-    /// List, describe and drop the Iceberg tables of topics.
-    ///
-    /// The topic config `ottla.iceberg.mode` creates a table. These commands use the admin listener
-    /// of a broker, and need the rights on the table's topic.
-    #[command(subcommand)]
-    Table(table::TableCommand),
-    /// Show, pause and delete pipelines, and retry their failed instances.
-    ///
-    /// `ottla apply` creates a pipeline. These commands use the admin listener of a broker, and need
-    /// rights on the names that begin with `pipeline.NAME.`.
-    #[command(subcommand)]
-    Pipeline(pipeline::PipelineCommand),
-    /// Show and delete the sources of ordered appends, and the endpoints of steps.
-    ///
-    /// Each is a transactional id, and never expires. These commands use the admin listener of a
-    /// broker, and need DESCRIBE on that id. A deletion needs WRITE on it, or ALTER on the cluster.
-    #[command(subcommand)]
-    Source(source::SourceCommand),
-    /// Relay a PostgreSQL outbox table: each committed row once, in commit order.
-    #[command(subcommand)]
-    Outbox(outbox::OutboxCommand),
+    #[command(flatten)]
+    Feature(FeatureCommands),
     /// Create and update topics, users, ACLs, quotas, schemas, links, pipelines, aliases and namespaces from files.
     ///
     /// The command validates and prints its plan before the first change. A second run changes
@@ -300,11 +271,6 @@ fn all_examples() -> Vec<Examples> {
         user::EXAMPLES,
         acl::EXAMPLES,
         quota::EXAMPLES,
-        link::EXAMPLES,
-        table::EXAMPLES,
-        pipeline::EXAMPLES,
-        source::EXAMPLES,
-        outbox::EXAMPLES,
         apply::EXAMPLES,
         profile::EXAMPLES,
         doctor::EXAMPLES,
@@ -323,7 +289,11 @@ fn all_examples() -> Vec<Examples> {
         object_store::EXAMPLES,
         config::EXAMPLES,
     ]
-    .concat()
+    .into_iter()
+    .chain(CLI_FEATURES.iter().map(|feature| feature.examples))
+    .flatten()
+    .copied()
+    .collect()
 }
 
 /// The command line with all examples and shared spellings.
@@ -358,11 +328,7 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::User(command) => user::run_user(&command),
         Subcommands::Acl(command) => acl::run_acl(&command),
         Subcommands::Quota(command) => quota::run_quota(&command),
-        Subcommands::Link(command) => link::run_link(&command),
-        Subcommands::Table(command) => table::run_table(&command),
-        Subcommands::Pipeline(command) => pipeline::run_pipeline(&command),
-        Subcommands::Source(command) => source::run_source(&command),
-        Subcommands::Outbox(command) => outbox::run_outbox(&command),
+        Subcommands::Feature(FeatureCommands(command)) => command.run(),
         Subcommands::Apply(args) => apply::run_apply(&args),
         Subcommands::Export(args) => apply::run_export(&args),
         Subcommands::Profile(command) => profile::run_profile(&command),

@@ -12,11 +12,14 @@ use std::time::Duration;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Command};
 use ottla_cli_kit::args::{DURATION, SETTINGS_HEADING, duration};
+use ottla_cli_kit::feature::CommandAliases;
 use ottla_cli_kit::target::{CONNECTION_HEADING, namespace_flag};
 use ottla_client::deadline::TimeoutScope;
 
+use super::features::{CLI_FEATURES, feature_of};
+
 /// Other names of commands, by the last words of the command.
-pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
+const COMMAND_ALIASES: &[CommandAliases] = &[
     ("topic", &["topics"]),
     ("group", &["groups", "consumer-groups"]),
     ("txn", &["txns", "transaction", "transactions"]),
@@ -28,11 +31,6 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("acl", &["acls"]),
     ("quota", &["quotas"]),
     ("schema", &["schemas"]),
-    ("link", &["links"]),
-    ("table", &["tables"]),
-    ("pipeline", &["pipelines"]),
-    ("source", &["sources"]),
-    ("outbox", &["outboxes"]),
     ("profile", &["profiles"]),
     ("client", &["clients"]),
     ("bench", &["benchmark"]),
@@ -62,10 +60,6 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("schema get", &["describe", "show"]),
     ("schema register", &["create", "add"]),
     ("schema check", &["check-compatibility"]),
-    ("link status", &["describe", "show", "get"]),
-    ("pipeline describe", &["status"]),
-    ("pipeline instances", &["instance"]),
-    ("table drop", &["delete", "rm"]),
     ("cluster status", &["info", "describe"]),
     ("cluster nodes", &["brokers"]),
     ("quorum status", &["list", "ls", "describe"]),
@@ -93,14 +87,13 @@ const WAITING_FOR_A_STORE: [&str; 3] =
     ["ottla controller restore", "ottla controller prepare", "ottla object-store check"];
 
 /// The commands that work inside one namespace, by their first words. All others are about the whole cluster.
-const WITHIN_A_NAMESPACE: [&str; 16] = [
-    "topic", "group", "txn", "schema", "alias", "user", "acl", "quota", "table", "apply", "export",
-    "bench", "profile", "pipeline", "source", "outbox",
+const WITHIN_A_NAMESPACE: [&str; 12] = [
+    "topic", "group", "txn", "schema", "alias", "user", "acl", "quota", "apply", "export", "bench",
+    "profile",
 ];
 
 /// Commands that run as long as their input, their topic or their own duration.
-const STREAMING: [&str; 6] = [
-    "ottla outbox run",
+const STREAMING: [&str; 5] = [
     "ottla topic produce",
     "ottla topic consume",
     "ottla bench produce",
@@ -135,9 +128,14 @@ const LEADING_FLAGS: &[&str] = &[
 /// The same for the flags without a value.
 const LEADING_SWITCHES: [&str; 2] = ["--tls", "--tls-enabled"];
 
+/// The other names of all commands, also of those of features.
+pub fn command_aliases() -> impl Iterator<Item = &'static CommandAliases> {
+    COMMAND_ALIASES.iter().chain(CLI_FEATURES.iter().flat_map(|feature| feature.aliases))
+}
+
 /// Adds the shared spellings to the command `name` and to those below it.
 pub fn with_conventions(mut command: Command, name: &str) -> Command {
-    let aliases = COMMAND_ALIASES.iter().filter(|(words, _)| name.ends_with(&format!(" {words}")));
+    let aliases = command_aliases().filter(|(words, _)| name.ends_with(&format!(" {words}")));
     for alias in aliases.flat_map(|(_, aliases)| *aliases) {
         if command.get_all_aliases().all(|present| present != *alias) {
             command = command.alias(alias);
@@ -149,7 +147,9 @@ pub fn with_conventions(mut command: Command, name: &str) -> Command {
             command.arg(timeout_flag().help_heading(has_address.then_some(CONNECTION_HEADING)));
     }
     let noun = name.split(' ').nth(1).unwrap_or_default();
-    if has_address && WITHIN_A_NAMESPACE.contains(&noun) {
+    let is_within_namespace = feature_of(noun)
+        .map_or(WITHIN_A_NAMESPACE.contains(&noun), |feature| feature.is_within_namespace);
+    if has_address && is_within_namespace {
         command = command.arg(namespace_flag());
     }
     command.mut_args(|arg| conventional(arg, name)).mut_subcommands(|below| {
@@ -232,7 +232,8 @@ pub fn timeout_of(mut matches: &ArgMatches) -> Option<(Duration, TimeoutScope)> 
     while let Some((word, below)) = matches.subcommand() {
         (name, matches) = (format!("{name} {word}"), below);
     }
-    let is_streaming = STREAMING.contains(&name.as_str());
+    let is_streaming = STREAMING.contains(&name.as_str())
+        || CLI_FEATURES.iter().any(|feature| feature.streaming.contains(&name.as_str()));
     let scope = if is_streaming { TimeoutScope::Request } else { TimeoutScope::Command };
     Some((*matches.try_get_one(TIMEOUT).ok()??, scope))
 }

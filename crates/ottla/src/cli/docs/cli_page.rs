@@ -5,7 +5,7 @@ use ottla_cli_kit::args::SETTINGS_HEADING;
 use ottla_cli_kit::examples::EXAMPLES_HEADING;
 use ottla_cli_kit::target::{CONNECTION_HEADING, SECURITY_HEADING};
 
-use crate::cli::conventions::{COMMAND_ALIASES, FLAG_ALIASES};
+use crate::cli::conventions::{FLAG_ALIASES, command_aliases};
 use crate::exit::EXIT_CODES;
 
 const OUTPUT_HEADING: &str = "Output";
@@ -73,7 +73,7 @@ fn spellings() -> String {
         format!("| `{prefix}{name}` | {} |\n", aliases.join(", "))
     };
     let flags = FLAG_ALIASES.iter().map(|aliases| row("--", aliases));
-    let commands = COMMAND_ALIASES.iter().map(|aliases| row("", aliases));
+    let commands = command_aliases().map(|aliases| row("", aliases));
     format!(
         "\n## Other spellings\n\nA duration has units, as in `500ms`, `30s` or `1h30m`; a bare number is seconds. \
          An address may lack its port, and may be a URL such as `PLAINTEXT://broker:9092` or \

@@ -4,27 +4,32 @@
 
 use std::time::Duration;
 
+use ottla_admin::api::NoFields;
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::http::percent_encoded;
+use ottla_client::limits::LONG_ANSWER_WITHIN;
 use ottla_config::show_duration;
 use ottla_env::{compiled_once, delay};
-use ottla_links::reports::{
+use ottla_model::{counted, printable};
+use ottla_operations::progress::{self, StepUnit};
+use serde::de::IgnoredAny;
+use tokio::time::Instant;
+
+use crate::LinkDefinition;
+use crate::api::{self, LinkCreation, SwitchedTopics, VerifiedTopics};
+use crate::reports::{
     CreateLinkOptions, CreatedLink, LinkPhase, LinkPlan, LinkStatus, LinkSummary, LinkedTopicState,
     SwitchReport, VerifyStep,
 };
-use ottla_model::{counted, printable};
-use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use crate::limits::{
-    LINK_ANSWER_WITHIN, LINK_DIFFERENCES_MAX, LINK_POLL_PAUSE, LINK_RECENT_LAG_MAX,
-};
-use crate::progress::{self, StepUnit};
+/// The pause between two looks at a link, each of which asks its source.
+const LINK_POLL_PAUSE: Duration = Duration::from_secs(1);
 
-pub use ottla_links::{LinkDefinition, LinkSettings, reports};
+/// The differences that the verification of a link describes. It counts all.
+const LINK_DIFFERENCES_MAX: usize = 100;
+
+/// The lag at which a link counts as keeping up with running producers.
+const LINK_RECENT_LAG_MAX: Duration = Duration::from_secs(5);
 
 /// The operations on links, at one node.
 #[derive(Clone)]
@@ -33,30 +38,22 @@ pub struct LinkClient(NodeClient);
 impl LinkClient {
     /// The client of this node's admin listener.
     pub fn new(node: NodeClient) -> Self {
-        Self(node.waiting_up_to(LINK_ANSWER_WITHIN))
+        Self(node.waiting_up_to(LONG_ANSWER_WITHIN))
     }
 
     /// All links, the oldest first.
     pub async fn list(&self) -> Result<Vec<LinkSummary>, Failure> {
-        #[derive(Deserialize)]
-        struct ListedLinks {
-            links: Vec<LinkSummary>,
-        }
-        Ok(self.0.get::<ListedLinks>("/v1/links").await?.links)
+        Ok(self.0.ask(api::LIST_LINKS, &NoFields {}).await?.links)
     }
 
     /// The work that a link would do. It changes nothing.
     pub async fn plan(&self, definition: &LinkDefinition) -> Result<LinkPlan, Failure> {
-        self.0.post("/v1/link-plans", &json!(definition)).await
+        self.0.ask(api::PLAN_LINK, definition).await
     }
 
     /// Whether a link with this definition exists, credentials included. The source is not asked.
     pub async fn exists(&self, definition: &LinkDefinition) -> Result<bool, Failure> {
-        #[derive(Deserialize)]
-        struct ComparedLink {
-            is_equal: bool,
-        }
-        Ok(self.0.post::<ComparedLink>("/v1/link-comparisons", &json!(definition)).await?.is_equal)
+        Ok(self.0.ask(api::COMPARE_LINK, definition).await?.is_equal)
     }
 
     /// Creates a link. A repetition changes nothing.
@@ -65,30 +62,27 @@ impl LinkClient {
         definition: &LinkDefinition,
         options: CreateLinkOptions,
     ) -> Result<CreatedLink, Failure> {
-        let mut body = json!(definition);
-        body["replace"] = options.replace.into();
-        body["reverse"] = options.reverse.into();
-        self.0.post("/v1/links", &body).await
+        let LinkDefinition { name, settings, client } = definition.clone();
+        let CreateLinkOptions { replace, reverse } = options;
+        self.0
+            .ask(api::CREATE_LINK, &LinkCreation { name, settings, client, replace, reverse })
+            .await
     }
 
     /// A link with its topics and its lag.
     pub async fn status(&self, name: &str) -> Result<LinkStatus, Failure> {
-        self.0.get(&path_of(name)).await
+        self.0.ask_about(api::GET_LINK, name, &NoFields {}).await
     }
 
     /// Pauses a link, or resumes it.
     pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), Failure> {
-        let action = if is_paused { "pause" } else { "resume" };
-        self.order::<IgnoredAny>(name, action, &json!({})).await.map(drop)
+        let operation = if is_paused { api::PAUSE_LINK } else { api::RESUME_LINK };
+        self.0.ask_as::<_, _, IgnoredAny>(operation, Some(name), &NoFields {}).await.map(drop)
     }
 
     /// Deletes a link, and returns the topics that stay read-only.
     pub async fn delete(&self, name: &str) -> Result<Vec<String>, Failure> {
-        #[derive(Deserialize)]
-        struct DeletedLink {
-            read_only_topics: Vec<String>,
-        }
-        Ok(self.0.delete::<DeletedLink>(&path_of(name)).await?.read_only_topics)
+        Ok(self.0.ask_about(api::DELETE_LINK, name, &NoFields {}).await?.read_only_topics)
     }
 
     /// Waits until a link has all topics and records of its source, or cannot get them, or `within` has passed.
@@ -124,11 +118,12 @@ impl LinkClient {
     /// Makes these topics of a link writable, or all, once the source is quiet and all is copied.
     #[compiled_once]
     pub async fn promote(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
-        let body = json!({"topics": topics});
+        let body = SwitchedTopics { topics: topics.to_vec() };
         let mut reason = "checking that the source is quiet".to_owned();
         loop {
             progress::begin(&reason);
-            let report: SwitchReport = match self.order(name, "promote", &body).await {
+            let report: SwitchReport = match self.0.ask_about(api::PROMOTE_LINK, name, &body).await
+            {
                 Err(failure) if failure.is_timeout() => {
                     let text = format!(
                         "timed out while {reason}; repeat the command, or see `ottla link status {name}`"
@@ -147,7 +142,9 @@ impl LinkClient {
     /// Makes these topics of a link writable, or all, without its source.
     #[compiled_once]
     pub async fn fail_over(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
-        self.order(name, "failover", &json!({"topics": topics})).await
+        self.0
+            .ask_about(api::FAIL_OVER_LINK, name, &SwitchedTopics { topics: topics.to_vec() })
+            .await
     }
 
     /// Compares these topics of a link, or all, with their source. Returns the sum of all steps.
@@ -156,27 +153,14 @@ impl LinkClient {
         let mut sum = VerifyStep::default();
         progress::begin("comparing");
         loop {
-            let body = json!({"topics": topics, "cursor": sum.next});
-            let step = self.order(name, "verify", &body).await?;
+            let body = VerifiedTopics { topics: topics.to_vec(), cursor: sum.next.clone() };
+            let step = self.0.ask_about(api::VERIFY_LINK, name, &body).await?;
             add_step(&mut sum, step);
             let Some(next) = &sum.next else { return Ok(sum) };
             let equal = counted(sum.equal_records, "equal record");
             progress::begin(format!("comparing topic {}: {equal} so far", next.topic));
         }
     }
-
-    async fn order<T: DeserializeOwned>(
-        &self,
-        name: &str,
-        action: &str,
-        body: &Value,
-    ) -> Result<T, Failure> {
-        self.0.post(&format!("{}/{action}", path_of(name)), body).await
-    }
-}
-
-fn path_of(name: &str) -> String {
-    format!("/v1/links/{}", percent_encoded(name))
 }
 
 /// The work that a link has left, for people. It fails if no wait would end it.

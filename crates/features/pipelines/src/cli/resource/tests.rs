@@ -5,14 +5,14 @@ use std::path::Path;
 use super::*;
 
 fn declared(text: &str) -> Result<Declared, String> {
-    let mut declared = Declared::default();
+    let mut declared = Declared::new([&PipelineResource as &dyn Resource].into());
     declared.add_text(text, Path::new("")).map(|()| declared)
 }
 
 /// The pipeline `p` with these stages.
 fn with_stages(stages: &str) -> Result<PipelineDefinition, String> {
     let declared = declared(&format!("pipelines: [{{name: p, source: t, stages: [{stages}]}}]"))?;
-    Ok(declared.pipelines.unwrap().remove("p").unwrap())
+    Ok(declared.list::<PipelineEntry>().unwrap()["p"].clone())
 }
 
 #[test]
@@ -24,10 +24,14 @@ fn short_spellings_mean_the_same_and_an_export_reads_back() {
     let definition = with_stages(long).unwrap();
     assert_eq!(with_stages(short).unwrap(), definition);
     assert_eq!(definition.stages[0].timeout_ms, 90_000);
-    let manifest =
-        Manifest { pipelines: Some(vec![definition.clone().into()]), ..Manifest::default() };
-    for text in [crate::apply::yaml(&manifest).unwrap(), json!(manifest).to_string()] {
-        assert_eq!(declared(&text).unwrap().pipelines.unwrap()["p"], definition, "{text}");
+    let mut manifest = Manifest::default();
+    manifest.set_list(&[PipelineEntry::from(definition.clone())]).unwrap();
+    for text in [ottla_operations::apply::yaml(&manifest).unwrap(), json!(manifest).to_string()] {
+        assert_eq!(
+            declared(&text).unwrap().list::<PipelineEntry>().unwrap()["p"],
+            definition,
+            "{text}"
+        );
     }
 }
 
@@ -69,8 +73,8 @@ fn a_pipeline_follows_the_one_that_creates_its_source() {
       - {name: a, source: pipeline.b.s.out.x, stages: [{name: s}]}
       - {name: b, source: t, stages: [{name: s, outputs: [x]}]}";
     let declared = declared(text).unwrap();
-    let plan = PipelinePlan::in_new_namespace(&declared);
-    let lines = plan.additions.iter().flat_map(PipelinePlanStep::lines);
+    let plan = PipelineResource.plan_in_new_namespace(&declared);
+    let lines = plan.additions.iter().flat_map(|change| change.lines());
     assert!(lines.map(|line| line.name).eq(["b", "a"]));
     assert_eq!(plan.errors, ["pipeline b needs topic t"]);
 }

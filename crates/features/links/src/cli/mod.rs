@@ -1,6 +1,8 @@
 //! `ottla link`: the topics of another cluster, mirrored here with their offsets.
 
+mod client;
 mod definition;
+mod resource;
 mod switch;
 mod text;
 
@@ -11,18 +13,44 @@ use definition::LinkFlags;
 use ottla_cli_kit::args::{DURATION, NodeArgs, duration, wait_time};
 use ottla_cli_kit::change_report::ChangeReport;
 use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::{OutputFormat, print, print_document, print_error, print_json};
 use ottla_cli_kit::progress::with_progress;
 use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_operations::links::LinkClient;
-use ottla_operations::links::reports::{CreateLinkOptions, CreatedLink, PlannedAction};
 use serde::Serialize;
 use serde_json::json;
 use switch::{LinkConsent, SwitchArgs};
 
+use self::client::LinkClient;
+use crate::reports::{CreateLinkOptions, CreatedLink, PlannedAction};
+
+/// The commands and the list in `ottla apply` of this feature.
+pub const CLI: CliFeature = CliFeature {
+    aliases: &[("link", &["links"]), ("link status", &["describe", "show", "get"])],
+    resource: Some(&resource::LinkResource),
+    ..CliFeature::new::<LinkNoun>(EXAMPLES)
+};
+
+#[derive(Debug, Subcommand)]
+enum LinkNoun {
+    /// Mirror another Kafka cluster with the same offsets, and switch over to the mirrors.
+    ///
+    /// These commands use the admin listener of a broker. `list` and `status` need DESCRIBE on the
+    /// cluster, and all others ALTER.
+    #[command(subcommand)]
+    Link(LinkCommand),
+}
+
+impl FeatureCommand for LinkNoun {
+    fn run(&self) -> Result<(), Failure> {
+        let Self::Link(command) = self;
+        run_link(command)
+    }
+}
+
 /// The examples in the help of `ottla link`.
-pub const EXAMPLES: &[Examples] = &[
+const EXAMPLES: &[Examples] = &[
     ("ottla link", &["ottla link list"]),
     (
         "ottla link plan",
@@ -198,7 +226,7 @@ impl LinkTarget {
 }
 
 /// Runs a command about links.
-pub fn run_link(command: &LinkCommand) -> Result<(), Failure> {
+fn run_link(command: &LinkCommand) -> Result<(), Failure> {
     match command {
         LinkCommand::Plan { name, flags, target } => block_on(plan(name, flags, target)),
         LinkCommand::Create { flags, replace, link } => {

@@ -8,7 +8,8 @@ use ottla_cli_kit::prompts::TerminalPrompts;
 use ottla_client::credentials::ClientOptions;
 use ottla_client::failure::Failure;
 use ottla_config::{ByteSize, parse_size};
-use ottla_operations::links::{LinkDefinition, LinkSettings};
+
+use crate::{LinkDefinition, LinkSettings};
 
 /// The source of a link, and the things that it copies.
 #[derive(Debug, Args)]

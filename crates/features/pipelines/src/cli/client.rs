@@ -1,21 +1,25 @@
 //! The pipelines of a namespace, through the admin listener of a broker.
 
+use ottla_admin::api::{AdminOperation, UpTo, all_pages};
 use ottla_client::admin::NodeClient;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::http::percent_encoded;
+use ottla_client::limits::LONG_ANSWER_WITHIN;
 use ottla_env::compiled_once;
 use ottla_model::counted;
-use ottla_pipelines::AppliedPipeline;
-use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use ottla_operations::progress;
+use serde::Serialize;
 
-use crate::limits::{LINK_ANSWER_WITHIN, PIPELINE_PAGE_INSTANCES};
-use crate::progress;
-
-pub use ottla_pipelines::{
-    FailedHandled, InstanceStageState, PipelineCounts, PipelineDefinition, PipelineInstance,
-    PipelineInstancePage, PipelineNotice, PipelineState, PipelineStatus, StageStatus,
+use crate::api::{
+    self, InstanceDiscard, InstanceRetry, InstanceSearch, NamedInstance, NamedPipeline,
+    PipelineDeclaration,
 };
+use crate::{
+    AppliedPipeline, FailedHandled, PipelineDefinition, PipelineInstance, PipelineInstancePage,
+    PipelineInstanceState, PipelineStatus,
+};
+
+/// The instances of a pipeline in one response: the most that a node sends.
+const PIPELINE_PAGE_INSTANCES: usize = 1_000;
 
 /// The operations on pipelines, at one node.
 #[derive(Clone)]
@@ -24,8 +28,8 @@ pub struct PipelineClient(NodeClient);
 /// The instances of a list.
 #[derive(Clone, Copy, Debug)]
 pub struct InstanceChoice<'a> {
-    /// Only those that are `running`, `failed` or `completed`.
-    pub state: Option<&'a str>,
+    /// Only those in this state.
+    pub state: Option<PipelineInstanceState>,
     /// Only those in which this stage is running, retrying or failed.
     pub stage: Option<&'a str>,
     /// The most instances.
@@ -35,17 +39,17 @@ pub struct InstanceChoice<'a> {
 impl PipelineClient {
     /// The client of this node's admin listener.
     pub fn new(node: NodeClient) -> Self {
-        Self(node.waiting_up_to(LINK_ANSWER_WITHIN))
+        Self(node.waiting_up_to(LONG_ANSWER_WITHIN))
     }
 
     /// The pipelines that the user may describe.
     pub async fn list(&self) -> Result<Vec<PipelineStatus>, Failure> {
-        self.0.all_pages("/v1/pipelines").await
+        all_pages(&self.0, api::LIST_PIPELINES).await
     }
 
     /// A pipeline with its counts.
     pub async fn describe(&self, name: &str) -> Result<PipelineStatus, Failure> {
-        self.0.get(&path_of("pipeline", name)).await
+        self.0.ask(api::GET_PIPELINE, &named(name)).await
     }
 
     /// Creates a pipeline, or gives it a new version. With `validate_only`, it only reports the effect.
@@ -54,19 +58,19 @@ impl PipelineClient {
         definition: &PipelineDefinition,
         validate_only: bool,
     ) -> Result<AppliedPipeline, Failure> {
-        let body = json!({"definition": definition, "validateOnly": validate_only});
-        self.0.put("/v1/pipeline", &body).await
+        let body = PipelineDeclaration { definition: definition.clone(), validate_only };
+        self.0.ask(api::APPLY_PIPELINE, &body).await
     }
 
     /// Deletes a pipeline with its instances. The topics of its outputs stay.
     pub async fn delete(&self, name: &str) -> Result<(), Failure> {
-        self.0.delete::<IgnoredAny>(&path_of("pipeline", name)).await.map(drop)
+        self.0.perform(api::DELETE_PIPELINE, &named(name)).await
     }
 
     /// Pauses a pipeline, or resumes it.
     pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), Failure> {
-        let path = if is_paused { "/v1/pipeline-pause" } else { "/v1/pipeline-resume" };
-        self.0.post::<IgnoredAny>(path, &json!({"pipeline": name})).await.map(drop)
+        let operation = if is_paused { api::PAUSE_PIPELINE } else { api::RESUME_PIPELINE };
+        self.0.perform(operation, &named(name)).await
     }
 
     /// The first instances that pass a filter. `next` is set if the limit has ended the list.
@@ -78,14 +82,14 @@ impl PipelineClient {
         let mut all = PipelineInstancePage::default();
         loop {
             let limit = (filter.limit - all.instances.len()).min(PIPELINE_PAGE_INSTANCES);
-            let mut path = format!("{}&limit={limit}", path_of("pipeline-instances", name));
-            let cursor = all.next.as_deref();
-            for (key, value) in
-                [("state", filter.state), ("stage", filter.stage), ("cursor", cursor)]
-            {
-                path.extend(value.map(|value| format!("&{key}={}", percent_encoded(value))));
-            }
-            let page: PipelineInstancePage = self.0.get(&path).await?;
+            let search = InstanceSearch {
+                pipeline: name.to_owned(),
+                state: filter.state,
+                stage: filter.stage.map(str::to_owned),
+                cursor: all.next.take(),
+                limit: UpTo(limit),
+            };
+            let page = self.0.ask(api::LIST_INSTANCES, &search).await?;
             all.instances.extend(page.instances);
             all.next = page.next;
             if all.next.is_none() || all.instances.len() >= filter.limit {
@@ -96,8 +100,8 @@ impl PipelineClient {
 
     /// An instance with its history.
     pub async fn instance(&self, name: &str, id: &str) -> Result<PipelineInstance, Failure> {
-        let path = path_of("pipeline-instance", name);
-        self.0.get(&format!("{path}&instance={}", percent_encoded(id))).await
+        let named = NamedInstance { pipeline: name.to_owned(), instance: id.to_owned() };
+        self.0.ask(api::GET_INSTANCE, &named).await
     }
 
     /// Runs a failed instance again, or all.
@@ -108,8 +112,13 @@ impl PipelineClient {
         instance: Option<&str>,
         from_stage: Option<&str>,
     ) -> Result<FailedHandled, Failure> {
-        let body = json!({"pipeline": name, "instance": instance, "fromStage": from_stage});
-        self.handle_failed("/v1/pipeline-retry", body).await
+        let body = |cursor| InstanceRetry {
+            pipeline: name.to_owned(),
+            instance: instance.map(str::to_owned),
+            from_stage: from_stage.map(str::to_owned),
+            cursor,
+        };
+        self.handle_failed(api::RETRY_INSTANCES, body).await
     }
 
     /// Forgets a failed instance, or all.
@@ -119,16 +128,25 @@ impl PipelineClient {
         name: &str,
         instance: Option<&str>,
     ) -> Result<FailedHandled, Failure> {
-        let body = json!({"pipeline": name, "instance": instance});
-        self.handle_failed("/v1/pipeline-discard", body).await
+        let body = |cursor| InstanceDiscard {
+            pipeline: name.to_owned(),
+            instance: instance.map(str::to_owned),
+            cursor,
+        };
+        self.handle_failed(api::DISCARD_INSTANCES, body).await
     }
 
     /// Repeats a request until its cursor ends, and returns the sum.
-    async fn handle_failed(&self, path: &str, mut body: Value) -> Result<FailedHandled, Failure> {
+    async fn handle_failed<I: Serialize>(
+        &self,
+        operation: AdminOperation<I, FailedHandled>,
+        body: impl Fn(Option<String>) -> I,
+    ) -> Result<FailedHandled, Failure> {
         let mut sum = FailedHandled::default();
+        let mut cursor = None;
         loop {
             let done = format!("done with {}", counted(sum.instances, "instance"));
-            let step: FailedHandled = match self.0.post(path, &body).await {
+            let step: FailedHandled = match self.0.ask(operation, &body(cursor.take())).await {
                 Err(failure) if sum.instances > 0 => {
                     let advice = format!("{done}; rerun the command");
                     return Err(failure.with_advice(&advice).with_kind(FailureKind::Partial));
@@ -138,12 +156,12 @@ impl PipelineClient {
             sum.instances = sum.instances.saturating_add(step.instances);
             sum.skipped = sum.skipped.saturating_add(step.skipped);
             let Some(next) = step.next else { return Ok(sum) };
-            body["cursor"] = next.into();
+            cursor = Some(next);
             progress::begin(format!("done with {}", counted(sum.instances, "instance")));
         }
     }
 }
 
-fn path_of(resource: &str, name: &str) -> String {
-    format!("/v1/{resource}?pipeline={}", percent_encoded(name))
+fn named(name: &str) -> NamedPipeline {
+    NamedPipeline { pipeline: name.to_owned() }
 }

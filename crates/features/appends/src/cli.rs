@@ -1,20 +1,46 @@
 //! `ottla source`: the sources of ordered appends, and the endpoints of steps.
 
 use clap::{Args, Subcommand};
-use ottla_appends::api::{SourceReport, SourceReportPage};
 use ottla_cli_kit::args::NodeArgs;
 use ottla_cli_kit::change_report::ChangeReport;
 use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::{OutputFormat, confirm, human_bytes, print_json, print_rows, quoted};
 use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
-use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
-use serde::de::IgnoredAny;
+
+use crate::api::{
+    DELETE_SOURCE, GET_SOURCE, LIST_SOURCES, NamedSource, SourceCursor, SourceReport,
+};
+
+/// The commands of this feature.
+pub const CLI: CliFeature = CliFeature {
+    aliases: &[("source", &["sources"])],
+    is_within_namespace: true,
+    ..CliFeature::new::<SourceNoun>(EXAMPLES)
+};
+
+#[derive(Debug, Subcommand)]
+enum SourceNoun {
+    /// Show and delete the sources of ordered appends, and the endpoints of steps.
+    ///
+    /// Each is a transactional id, and never expires. These commands use the admin listener of a
+    /// broker, and need DESCRIBE on that id. A deletion needs WRITE on it, or ALTER on the cluster.
+    #[command(subcommand)]
+    Source(SourceCommand),
+}
+
+impl FeatureCommand for SourceNoun {
+    fn run(&self) -> Result<(), Failure> {
+        let Self::Source(command) = self;
+        run_source(command)
+    }
+}
 
 /// The examples in the help of `ottla source`.
-pub const EXAMPLES: &[Examples] = &[
+const EXAMPLES: &[Examples] = &[
     ("ottla source", &["ottla source list"]),
     ("ottla source list", &["ottla source list"]),
     ("ottla source describe", &["ottla source describe billing-db -o json"]),
@@ -56,17 +82,17 @@ pub struct NamedSourceArgs {
 }
 
 impl NamedSourceArgs {
-    fn path(&self) -> String {
-        format!("/v1/source?source={}", percent_encoded(&self.name))
+    fn named(&self) -> NamedSource {
+        NamedSource { source: self.name.clone() }
     }
 
     async fn report(&self) -> Result<SourceReport, Failure> {
-        self.node.address.admin().await?.get(&self.path()).await
+        self.node.address.admin().await?.ask(GET_SOURCE, &self.named()).await
     }
 }
 
 /// Runs a command about sources and endpoints.
-pub fn run_source(command: &SourceCommand) -> Result<(), Failure> {
+fn run_source(command: &SourceCommand) -> Result<(), Failure> {
     match command {
         SourceCommand::List(node) => block_on(list(node)),
         SourceCommand::Describe(source) => {
@@ -85,8 +111,7 @@ async fn list(node: &NodeArgs) -> Result<(), Failure> {
     let mut reports = Vec::new();
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let path = format!("/v1/sources?after={}", percent_encoded(&after));
-        let page: SourceReportPage = client.get(&path).await?;
+        let page = client.ask(LIST_SOURCES, &SourceCursor { after }).await?;
         reports.extend(page.items);
         next = page.next;
     }
@@ -126,10 +151,10 @@ fn progress(report: &SourceReport) -> String {
 async fn delete(args: &NamedSourceArgs, is_confirmed: bool) -> Result<(), Failure> {
     let client = args.node.address.announced_namespace_admin().await?;
     if !is_confirmed {
-        let report: SourceReport = client.get(&args.path()).await?;
+        let report: SourceReport = client.ask(GET_SOURCE, &args.named()).await?;
         confirm(&format!("{}.", loss(&report)), &args.name, "nothing was changed")?;
     }
-    client.delete::<IgnoredAny>(&args.path()).await?;
+    client.perform(DELETE_SOURCE, &args.named()).await?;
     let message = format!("{} is deleted", quoted(&args.name));
     ChangeReport::done("delete", &args.name).saying(message).print(args.node.output)
 }

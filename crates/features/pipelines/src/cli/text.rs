@@ -4,11 +4,10 @@ use ottla_cli_kit::output::{counted, print, print_rows, printable, table};
 use ottla_client::failure::Failure;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
-use ottla_operations::pipelines::{
-    InstanceStageState, PipelineInstance, PipelineNotice, PipelineStatus, StageStatus,
-};
 use serde::Serialize;
 use serde_json::json;
+
+use crate::{InstanceStageState, PipelineInstance, PipelineNotice, PipelineStatus, StageStatus};
 
 pub fn print_pipelines(pipelines: &[PipelineStatus]) -> Result<(), Failure> {
     let heads =

@@ -8,45 +8,57 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use async_trait::async_trait;
 use ottla_client::admin::NodeClient;
-use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::topics::TopicPlacement;
 use ottla_model::counted;
-use ottla_pipelines::{PipelineChange, PipelineDefinition, PipelineNames, PipelineStatus};
+use ottla_operations::apply::{
+    Declared, DeclaredTopic, DocumentKeys, Manifest, PlanLine, ReadList, Resource, ResourceChange,
+    ResourceEntry as _, ResourcePhase, ResourcePlan, ResourceSurvey, is_pruned,
+};
 use serde_json::{Value, json};
+use serde_yaml_ng::{Deserializer, Mapping};
 
-pub use self::entry::PipelineEntry;
-use super::links::TopicsOfLinks;
-use super::manifest::{Declared, DeclaredTopic, Manifest};
-use super::plan::PlanLine;
-use crate::pipelines::PipelineClient;
+use self::entry::PipelineEntry;
+use super::client::PipelineClient;
+use crate::{PipelineChange, PipelineDefinition, PipelineNames, PipelineStatus};
+
+pub struct PipelineResource;
 
 /// One change of a pipeline.
-pub enum PipelinePlanStep<'a> {
-    Apply { definition: &'a PipelineDefinition, action: &'static str, details: Vec<String> },
+enum PipelinePlanStep {
+    Apply { definition: Box<PipelineDefinition>, action: &'static str, details: Vec<String> },
     Delete { name: String, detail: String },
 }
 
-/// The changes of the pipelines in one namespace.
-#[derive(Default)]
-pub struct PipelinePlan<'a> {
-    pub deletions: Vec<PipelinePlanStep<'a>>,
-    pub additions: Vec<PipelinePlanStep<'a>>,
-    pub errors: Vec<String>,
-}
+#[async_trait(?Send)]
+impl Resource for PipelineResource {
+    fn key(&self) -> &'static str {
+        PipelineEntry::KEY
+    }
 
-impl<'a> PipelinePlan<'a> {
-    /// Compares the declared pipelines with the present ones. `client` and `admin` are within their namespace.
-    pub async fn new(
-        client: &mut ClusterClient,
-        admin: NodeClient,
-        declared: &'a Declared,
-        prunes: bool,
-    ) -> Result<Self, Failure> {
-        let mut plan = Self::default();
-        let Some(wanted) = &declared.pipelines else { return Ok(plan) };
-        let pipelines = PipelineClient::new(admin);
+    fn phase(&self) -> ResourcePhase {
+        ResourcePhase::AroundTopics
+    }
+
+    fn read(
+        &self,
+        keys: &DocumentKeys,
+        document: Deserializer<'_>,
+    ) -> Result<Vec<ReadList>, serde_yaml_ng::Error> {
+        keys.read::<PipelineEntry>(document)
+    }
+
+    fn rewrite(&self, entry: &mut Mapping) {
+        entry::rewrite(entry);
+    }
+
+    async fn plan(&self, survey: ResourceSurvey<'_>) -> Result<ResourcePlan, Failure> {
+        let ResourceSurvey { client, admin, declared, prunes, .. } = survey;
+        let mut plan = ResourcePlan::default();
+        let Some(wanted) = declared.list::<PipelineEntry>() else { return Ok(plan) };
+        let pipelines = PipelineClient::new(admin.clone());
         let present = pipelines.list().await?;
         for definition in in_order_of_creation(declared) {
             let name = &definition.name;
@@ -67,31 +79,74 @@ impl<'a> PipelinePlan<'a> {
                 Err(failure) if failure.is_denied() || failure.is_timeout() => return Err(failure),
                 Err(failure) => plan.errors.push(format!("pipeline {name}: {failure}")),
                 Ok(applied) if applied.change == PipelineChange::Unchanged => {}
-                Ok(_) => plan.additions.push(PipelinePlanStep::towards(definition, old)),
+                Ok(_) => plan.additions.push(Box::new(PipelinePlanStep::towards(definition, old))),
             }
         }
         let is_deleted =
             |old: &&PipelineStatus| prunes && !wanted.contains_key(&old.definition.name);
-        plan.deletions.extend(present.iter().filter(is_deleted).map(PipelinePlanStep::deletion));
+        for old in present.iter().filter(is_deleted) {
+            plan.deletions.push(Box::new(PipelinePlanStep::deletion(old)));
+        }
         Ok(plan)
     }
 
-    /// The pipelines of a namespace that the plan creates, with the checks that need no broker.
-    pub fn in_new_namespace(declared: &'a Declared) -> Self {
-        let mut plan = Self::default();
+    fn plan_in_new_namespace(&self, declared: &Declared) -> ResourcePlan {
+        let mut plan = ResourcePlan::default();
         for definition in in_order_of_creation(declared) {
             let name = &definition.name;
             plan.errors.extend(loop_through_alias(definition, declared));
             let missing = undeclared_topics(definition, declared).into_iter();
             plan.errors.extend(missing.map(|topic| format!("pipeline {name} needs topic {topic}")));
-            plan.additions.push(PipelinePlanStep::towards(definition, None));
+            plan.additions.push(Box::new(PipelinePlanStep::towards(definition, None)));
         }
         plan
     }
+
+    fn creates_topic(&self, declared: &Declared, topic: &str) -> bool {
+        let owner = PipelineNames::of_resource(topic)
+            .and_then(|names| declared.list::<PipelineEntry>()?.get(names.0));
+        owner.is_some_and(|owner| creates(owner, topic))
+    }
+
+    /// The topics tell whether a pipeline exists, so a file without pipelines needs no admin listener.
+    fn keeps_topic(
+        &self,
+        declared: &Declared,
+        topic: &str,
+        present: &BTreeMap<String, DeclaredTopic>,
+    ) -> bool {
+        let Some(names) = PipelineNames::of_resource(topic) else { return false };
+        let exists = present.contains_key(&names.state_topic())
+            && present.contains_key(&names.history_topic());
+        match declared.list::<PipelineEntry>() {
+            Some(wanted) if wanted.contains_key(names.0) => true,
+            // The deletion of the pipeline leaves only its outputs.
+            Some(_) => exists && !is_output_topic(topic),
+            None => exists,
+        }
+    }
+
+    fn may_have_entries(&self, manifest: &Manifest) -> bool {
+        manifest.topic_names().any(|topic| PipelineNames::of_resource(topic).is_some())
+    }
+
+    /// The pipelines stand in place of their topics. Those of outputs stay.
+    async fn export(&self, admin: NodeClient, manifest: &mut Manifest) -> Result<(), Failure> {
+        let present = PipelineClient::new(admin).list().await?;
+        let names: BTreeSet<&str> = present.iter().map(|status| &*status.definition.name).collect();
+        manifest.retain_topics(|topic| {
+            let owner = PipelineNames::of_resource(topic);
+            is_output_topic(topic) || owner.is_none_or(|owner| !names.contains(owner.0))
+        });
+        let entries: Vec<PipelineEntry> =
+            present.into_iter().map(|status| status.definition.into()).collect();
+        manifest.set_list(&entries)
+    }
 }
 
-impl<'a> PipelinePlanStep<'a> {
-    fn towards(definition: &'a PipelineDefinition, old: Option<&PipelineStatus>) -> Self {
+impl PipelinePlanStep {
+    fn towards(definition: &PipelineDefinition, old: Option<&PipelineStatus>) -> Self {
+        let definition = Box::new(definition.clone());
         let Some(old) = old else {
             let stages = counted(definition.stages.len(), "stage");
             let details = vec![format!("{stages} on topic {}", definition.source)];
@@ -99,7 +154,7 @@ impl<'a> PipelinePlanStep<'a> {
         };
         let details = match old.definition == *definition {
             true => vec!["its owner, or its missing topics".to_owned()],
-            false => differences(&old.definition, definition),
+            false => differences(&old.definition, &definition),
         };
         Self::Apply { definition, action: "update", details }
     }
@@ -110,14 +165,15 @@ impl<'a> PipelinePlanStep<'a> {
         let detail = format!("with {}", counted(unfinished, "unfinished instance"));
         Self::Delete { name: old.definition.name.clone(), detail }
     }
+}
 
-    /// Whether this step gives its pipeline a topic of this name.
-    pub fn creates(&self, topic: &str) -> bool {
+#[async_trait(?Send)]
+impl ResourceChange for PipelinePlanStep {
+    fn creates_topic(&self, topic: &str) -> bool {
         matches!(self, Self::Apply { definition, .. } if creates(definition, topic))
     }
 
-    /// Its lines in a plan.
-    pub fn lines(&self) -> Vec<PlanLine> {
+    fn lines(&self) -> Vec<PlanLine> {
         let line = |action, name: &String, detail: &String| PlanLine {
             action,
             kind: "pipeline",
@@ -132,28 +188,13 @@ impl<'a> PipelinePlanStep<'a> {
         }
     }
 
-    /// Makes the change. `admin` is within the pipeline's namespace.
-    pub async fn run(&self, admin: NodeClient) -> Result<(), Failure> {
-        let pipelines = PipelineClient::new(admin);
+    async fn run(&self, admin: &NodeClient) -> Result<(), Failure> {
+        let pipelines = PipelineClient::new(admin.clone());
         match self {
             Self::Apply { definition, .. } => pipelines.apply(definition, false).await.map(drop),
             Self::Delete { name, .. } => pipelines.delete(name).await,
         }
     }
-}
-
-/// Whether `--prune` deletes an existing topic or alias that the files do not declare.
-async fn is_pruned(
-    client: &mut ClusterClient,
-    declared: &Declared,
-    topic: &str,
-) -> Result<bool, Failure> {
-    let name = topic.to_owned();
-    let found = TopicsOfLinks::read(client, &[&name], |link| declared.has_link(link)).await?;
-    if found.aliases.contains(topic) {
-        return Ok(declared.aliases.is_some());
-    }
-    Ok(declared.topics.is_some() && found.mirrors.is_empty() && found.switched.is_empty())
 }
 
 /// The topics that a pipeline reads or writes, and does not create.
@@ -174,27 +215,9 @@ fn creates(definition: &PipelineDefinition, topic: &str) -> bool {
     own.iter().any(|name| name == topic)
 }
 
-impl Declared {
-    /// Whether the files create a topic, as an entry of `topics` or with a pipeline.
-    pub(super) fn creates_topic(&self, topic: &str) -> bool {
-        let owner = PipelineNames::of_resource(topic)
-            .and_then(|names| self.pipelines.as_ref()?.get(names.0));
-        self.has_topic(topic) || owner.is_some_and(|owner| creates(owner, topic))
-    }
-
-    /// The topic of this namespace that a name leads to, by the declared aliases.
-    fn behind_alias<'a>(&'a self, name: &'a str) -> &'a str {
-        let alias = self.aliases.as_ref().and_then(|aliases| aliases.get(name));
-        alias.filter(|alias| alias.from.is_none()).map_or(name, |alias| &alias.topic)
-    }
-}
-
 /// The topics that a pipeline needs, and that neither the files nor their pipelines create.
 fn undeclared_topics<'a>(definition: &'a PipelineDefinition, declared: &Declared) -> Vec<&'a str> {
-    let is_declared = |topic: &str| {
-        declared.creates_topic(topic)
-            || declared.aliases.as_ref().is_some_and(|aliases| aliases.contains_key(topic))
-    };
+    let is_declared = |topic: &str| declared.creates_topic(topic) || declared.has_alias(topic);
     foreign_topics(definition).into_iter().filter(|topic| !is_declared(topic)).collect()
 }
 
@@ -213,7 +236,7 @@ fn loop_through_alias(definition: &PipelineDefinition, declared: &Declared) -> O
 
 /// Each pipeline follows those that create its topics.
 fn in_order_of_creation(declared: &Declared) -> Vec<&PipelineDefinition> {
-    let Some(wanted) = &declared.pipelines else { return Vec::new() };
+    let Some(wanted) = declared.list::<PipelineEntry>() else { return Vec::new() };
     let mut left: BTreeSet<&str> = wanted.keys().map(String::as_str).collect();
     let mut ordered = Vec::new();
     while let Some(first) = left.first().copied() {
@@ -271,45 +294,4 @@ fn changed_keys(place: &str, before: &Value, after: &Value) -> Vec<String> {
 /// Whether a topic has the name that a pipeline gives to that of an output.
 fn is_output_topic(topic: &str) -> bool {
     topic.split('.').nth(3) == Some("out")
-}
-
-/// Whether `--prune` leaves an undeclared topic to its pipeline. The topics tell whether that exists, so a file without
-/// pipelines needs no admin listener.
-pub fn is_left_to_pipeline(
-    topic: &str,
-    declared: &Declared,
-    present: &BTreeMap<String, DeclaredTopic>,
-) -> bool {
-    let Some(names) = PipelineNames::of_resource(topic) else { return false };
-    let exists =
-        present.contains_key(&names.state_topic()) && present.contains_key(&names.history_topic());
-    match &declared.pipelines {
-        Some(wanted) if wanted.contains_key(names.0) => true,
-        // The deletion of the pipeline leaves only its outputs.
-        Some(_) => exists && !is_output_topic(topic),
-        None => exists,
-    }
-}
-
-impl Manifest {
-    /// Whether one of its topics may belong to a pipeline. A cluster without one is not asked for its pipelines.
-    pub fn has_pipeline_topics(&self) -> bool {
-        self.topics.iter().flatten().any(|topic| PipelineNames::of_resource(&topic.name).is_some())
-    }
-}
-
-/// Adds the pipelines of the client's namespace to a manifest, in place of their topics. Those of outputs stay.
-pub async fn export_pipelines(admin: NodeClient, manifest: &mut Manifest) -> Result<(), Failure> {
-    let present = PipelineClient::new(admin).list().await?;
-    let names: BTreeSet<&str> = present.iter().map(|status| &*status.definition.name).collect();
-    if let Some(topics) = &mut manifest.topics {
-        topics.retain(|topic| {
-            let owner = PipelineNames::of_resource(&topic.name);
-            is_output_topic(&topic.name) || owner.is_none_or(|owner| !names.contains(owner.0))
-        });
-    }
-    let entries: Vec<PipelineEntry> =
-        present.into_iter().map(|status| status.definition.into()).collect();
-    manifest.pipelines = Some(entries).filter(|entries| !entries.is_empty());
-    Ok(())
 }

@@ -1,15 +1,16 @@
 //! A pipeline as a file spells it: with durations, and without its defaults.
 
+use std::path::Path;
 use std::time::Duration;
 
 use ottla_config::{parse_duration, show_duration};
-use ottla_pipelines::{
-    PipelineDefinition, PipelineFormat, PipelineStart, StageDefinition, StageOutput,
+use ottla_operations::apply::{
+    ResourceEntry, drop_extensions, entries_of, split_words, switch, whole_number,
 };
 use serde::{Deserialize, Serialize};
+use serde_yaml_ng::{Mapping, Value};
 
-use crate::apply::document::whole_number;
-use crate::apply::links::switch;
+use crate::{PipelineDefinition, PipelineFormat, PipelineStart, StageDefinition, StageOutput};
 
 /// A pipeline.
 #[derive(Debug, Deserialize, Serialize)]
@@ -50,7 +51,7 @@ struct StageEntry {
     partitions: Option<u32>,
 }
 
-/// A file may have only its name; `document` rewrites that.
+/// A file may have only its name; [`rewrite`] expands that.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct OutputEntry {
@@ -61,9 +62,30 @@ struct OutputEntry {
     internal: bool,
 }
 
-impl PipelineEntry {
-    /// Its checked definition. An error begins with the path of its field.
-    pub fn declared(self) -> Result<PipelineDefinition, String> {
+/// Turns texts into lists of words, and expands an output that is only a name.
+pub fn rewrite(pipeline: &mut Mapping) {
+    split_words(pipeline, &["eventTypes"]);
+    for stage in entries_of(pipeline.get_mut("stages")) {
+        drop_extensions(stage);
+        split_words(stage, &["after", "dependencies", "outputs"]);
+        let outputs = stage.get_mut("outputs").and_then(Value::as_sequence_mut);
+        for output in outputs.into_iter().flatten().filter(|output| !output.is_mapping()) {
+            *output = Mapping::from_iter([("name".into(), output.clone())]).into();
+        }
+    }
+}
+
+impl ResourceEntry for PipelineEntry {
+    const KEY: &'static str = "pipelines";
+
+    type Declared = PipelineDefinition;
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// An error begins with the path of its field.
+    fn declared(self, _: &Path) -> Result<PipelineDefinition, String> {
         let mut stages = Vec::new();
         for (index, stage) in self.stages.into_iter().enumerate() {
             stages.push(stage.declared().map_err(|reason| format!("stages[{index}].{reason}"))?);

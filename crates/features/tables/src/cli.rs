@@ -1,26 +1,47 @@
 //! `ottla table`: the Iceberg tables of topics.
 
 use clap::{Args, Subcommand};
-use ottla_admin::api::ApiList;
+use ottla_admin::api::all_pages;
 use ottla_cli_kit::args::NodeArgs;
 use ottla_cli_kit::change_report::ChangeReport;
 use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::{
     OutputFormat, confirm, counted, human_bytes, print, print_json, print_rows, printable, table,
 };
 use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::Failure;
-use ottla_client::http::percent_encoded;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
-use ottla_tables::api::TableReport;
-use serde::de::IgnoredAny;
 
-/// The tables in one response.
-const PAGE: usize = 10_000;
+use crate::api::{DROP_TABLE, GET_TABLE, LIST_TABLES, NamedTable, TableReport};
+
+/// The commands of this feature.
+pub const CLI: CliFeature = CliFeature {
+    aliases: &[("table", &["tables"]), ("table drop", &["delete", "rm"])],
+    is_within_namespace: true,
+    ..CliFeature::new::<TableNoun>(EXAMPLES)
+};
+
+#[derive(Debug, Subcommand)]
+enum TableNoun {
+    /// List, describe and drop the Iceberg tables of topics.
+    ///
+    /// The topic config `ottla.iceberg.mode` creates a table. These commands use the admin listener
+    /// of a broker, and need the rights on the table's topic.
+    #[command(subcommand)]
+    Table(TableCommand),
+}
+
+impl FeatureCommand for TableNoun {
+    fn run(&self) -> Result<(), Failure> {
+        let Self::Table(command) = self;
+        run_table(command)
+    }
+}
 
 /// The examples in the help of `ottla table`.
-pub const EXAMPLES: &[Examples] = &[
+const EXAMPLES: &[Examples] = &[
     ("ottla table", &["ottla table list"]),
     ("ottla table list", &["ottla table list"]),
     (
@@ -60,17 +81,17 @@ pub struct TableArgs {
 }
 
 impl TableArgs {
-    fn path(&self) -> String {
-        format!("/v1/table?table={}", percent_encoded(&self.name))
+    fn named(&self) -> NamedTable {
+        NamedTable { table: self.name.clone() }
     }
 
     async fn report(&self) -> Result<TableReport, Failure> {
-        self.node.address.admin().await?.get(&self.path()).await
+        self.node.address.admin().await?.ask(GET_TABLE, &self.named()).await
     }
 }
 
 /// Runs a command about tables.
-pub fn run_table(command: &TableCommand) -> Result<(), Failure> {
+fn run_table(command: &TableCommand) -> Result<(), Failure> {
     match command {
         TableCommand::List(node) => block_on(list(node)),
         TableCommand::Describe(table) => block_on(describe(table)),
@@ -84,16 +105,7 @@ pub fn run_table(command: &TableCommand) -> Result<(), Failure> {
 
 async fn list(node: &NodeArgs) -> Result<(), Failure> {
     let client = node.address.admin().await?;
-    let mut tables = Vec::new();
-    loop {
-        let path = format!("/v1/tables?skip={}&limit={PAGE}", tables.len());
-        let page: ApiList<TableReport> = client.get(&path).await?;
-        let is_last = page.items.len() < PAGE;
-        tables.extend(page.items);
-        if is_last {
-            break;
-        }
-    }
+    let tables = all_pages(&client, LIST_TABLES).await?;
     let row = |table: &TableReport| {
         [
             table.name.clone(),
@@ -147,10 +159,10 @@ async fn describe(args: &TableArgs) -> Result<(), Failure> {
 async fn drop_table(args: &TableArgs, is_confirmed: bool) -> Result<(), Failure> {
     let client = args.node.address.announced_namespace_admin().await?;
     if !is_confirmed {
-        let report: TableReport = client.get(&args.path()).await?;
+        let report: TableReport = client.ask(GET_TABLE, &args.named()).await?;
         confirm(&format!("{}.", loss(&report)), &args.name, "nothing was changed")?;
     }
-    client.delete::<IgnoredAny>(&args.path()).await?;
+    client.perform(DROP_TABLE, &args.named()).await?;
     let message = format!("table {} is dropped; a compactor deletes its files", args.name);
     ChangeReport::done("drop", &args.name).saying(message).print(args.node.output)
 }

@@ -1,5 +1,7 @@
 //! `ottla pipeline`: pipelines and their instances.
 
+mod client;
+mod resource;
 mod text;
 
 use clap::builder::RangedU64ValueParser;
@@ -7,14 +9,46 @@ use clap::{Args, Subcommand};
 use ottla_cli_kit::args::NodeArgs;
 use ottla_cli_kit::change_report::ChangeReport;
 use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::{OutputFormat, confirm, counted, print_error, print_json};
 use ottla_cli_kit::progress::with_progress;
 use ottla_cli_kit::runtime::block_on;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_operations::pipelines::{InstanceChoice, PipelineClient, PipelineCounts, PipelineState};
+
+use self::client::{InstanceChoice, PipelineClient};
+use crate::{PipelineCounts, PipelineState};
+
+/// The commands and the list in `ottla apply` of this feature.
+pub const CLI: CliFeature = CliFeature {
+    aliases: &[
+        ("pipeline", &["pipelines"]),
+        ("pipeline describe", &["status"]),
+        ("pipeline instances", &["instance"]),
+    ],
+    is_within_namespace: true,
+    resource: Some(&resource::PipelineResource),
+    ..CliFeature::new::<PipelineNoun>(EXAMPLES)
+};
+
+#[derive(Debug, Subcommand)]
+enum PipelineNoun {
+    /// Show, pause and delete pipelines, and retry their failed instances.
+    ///
+    /// `ottla apply` creates a pipeline. These commands use the admin listener of a broker, and need
+    /// rights on the names that begin with `pipeline.NAME.`.
+    #[command(subcommand)]
+    Pipeline(PipelineCommand),
+}
+
+impl FeatureCommand for PipelineNoun {
+    fn run(&self) -> Result<(), Failure> {
+        let Self::Pipeline(command) = self;
+        run_pipeline(command)
+    }
+}
 
 /// The examples in the help of `ottla pipeline`.
-pub const EXAMPLES: &[Examples] = &[
+const EXAMPLES: &[Examples] = &[
     ("ottla pipeline", &["ottla pipeline list"]),
     ("ottla pipeline list", &["ottla pipeline list"]),
     (
@@ -145,7 +179,7 @@ impl PipelineArgs {
 }
 
 /// Runs a command about pipelines.
-pub fn run_pipeline(command: &PipelineCommand) -> Result<(), Failure> {
+fn run_pipeline(command: &PipelineCommand) -> Result<(), Failure> {
     match command {
         PipelineCommand::List(node) => block_on(list(node)),
         PipelineCommand::Describe(args) => block_on(describe(args)),
@@ -186,7 +220,10 @@ async fn instances(args: &InstancesArgs) -> Result<(), Failure> {
             OutputFormat::Table => text::print_instance(&instance),
         };
     }
-    let state = args.state.as_deref();
+    let state = args
+        .state
+        .as_deref()
+        .map(|name| serde_json::from_value(name.into()).expect("the parser accepts only states"));
     let filter = InstanceChoice { state, stage: args.stage.as_deref(), limit: args.limit };
     let page = client.instances(name, filter).await?;
     match node.output {

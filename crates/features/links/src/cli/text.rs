@@ -2,10 +2,11 @@
 
 use ottla_cli_kit::output::{counted, human_bytes, printable, table};
 use ottla_config::ByteSize;
-use ottla_operations::links::reports::{
+use serde::Serialize;
+
+use crate::reports::{
     LinkPlan, LinkStatus, LinkSummary, PlannedAction, PlannedTopic, SwitchReport, VerifyStep,
 };
-use serde::Serialize;
 
 /// One line.
 pub fn line(text: impl AsRef<str>) -> String {

@@ -7,6 +7,7 @@ use ottla_cli_kit::args::NodeArgs;
 use ottla_cli_kit::connection::context;
 use ottla_cli_kit::deadline::DEADLINE;
 use ottla_cli_kit::examples::Examples;
+use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::cell;
 use ottla_cli_kit::output::log_encoding;
 use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json, print_rows, printable};
@@ -21,15 +22,38 @@ use ottla_env::delay;
 use ottla_library::{Options, Ottla};
 use ottla_model::HostPort;
 use ottla_operations::topic_rights::write_obstacle;
-use ottla_outbox::{
-    DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError, OutboxErrorKind,
-    RelayOptions, check_database, check_skipped_rows, relay_status, run_relay,
-};
 use ottla_telemetry::logs;
 use tokio::time::Instant;
 
+use crate::{
+    DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError, OutboxErrorKind,
+    RelayOptions, check_database, check_skipped_rows, relay_status, run_relay,
+};
+
+/// The commands of this feature.
+pub const CLI: CliFeature = CliFeature {
+    aliases: &[("outbox", &["outboxes"])],
+    is_within_namespace: true,
+    streaming: &["ottla outbox run"],
+    ..CliFeature::new::<OutboxNoun>(EXAMPLES)
+};
+
+#[derive(Debug, Subcommand)]
+enum OutboxNoun {
+    /// Relay a PostgreSQL outbox table: each committed row once, in commit order.
+    #[command(subcommand)]
+    Outbox(OutboxCommand),
+}
+
+impl FeatureCommand for OutboxNoun {
+    fn run(&self) -> Result<(), Failure> {
+        let Self::Outbox(command) = self;
+        run_outbox(command)
+    }
+}
+
 /// The examples of these commands.
-pub const EXAMPLES: &[Examples] = &[
+const EXAMPLES: &[Examples] = &[
     ("ottla outbox", &["ottla outbox check", "ottla outbox run", "ottla outbox status"]),
     (
         "ottla outbox run",
@@ -195,7 +219,7 @@ impl RelayFlags {
 }
 
 /// Runs a command about an outbox table.
-pub fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
+fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
     match command {
         OutboxCommand::Run(args) => {
             let options = args.relay.options()?;

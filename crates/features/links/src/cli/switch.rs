@@ -5,11 +5,12 @@ use ottla_cli_kit::change_report::ChangeReport;
 use ottla_cli_kit::output::{confirm, counted, printable};
 use ottla_cli_kit::progress::with_progress;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_operations::links::reports::LinkedTopicState;
-use ottla_operations::links::{LinkClient, reports::LinkStatus};
 use serde_json::json;
 
+use super::client::LinkClient;
 use super::{NamedLink, text};
+use crate::reports::LinkStatus;
+use crate::reports::LinkedTopicState;
 
 /// The flags that skip the prompt, or the change.
 #[derive(Debug, Args)]
