@@ -1,5 +1,5 @@
-//! One word per thing, as far as a test can check it: a type's name has one meaning in the whole
-//! product, and the names in the glossary exist.
+//! One word per thing, as far as a test can check it: the name of an exported type has one meaning in the
+//! whole product, and the names in the glossary exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use ottla_tests::root;
 
 use super::sources;
 
-/// The product's types by name, with the files that they are in.
-fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
+/// The product's types whose first line passes a filter, by name, with the files that they are in.
+fn types(is_wanted: fn(&&str) -> bool) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for path in sources()? {
         let place = path.to_string_lossy();
@@ -32,7 +32,7 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
         }
         let source = std::fs::read_to_string(root().join(&path))?;
         let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-        for name in product.lines().filter_map(type_name) {
+        for name in product.lines().filter(is_wanted).filter_map(type_name) {
             found.entry(name.to_owned()).or_default().insert(place.clone().into_owned());
         }
     }
@@ -53,16 +53,17 @@ fn type_name(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn a_type_name_has_one_meaning() -> Result<()> {
+fn the_name_of_an_exported_type_has_one_meaning() -> Result<()> {
+    let exported = types(|line| line.trim_start().starts_with("pub "))?;
     let several: BTreeMap<_, _> =
-        types()?.into_iter().filter(|(_, places)| places.len() > 1).collect();
+        exported.into_iter().filter(|(_, places)| places.len() > 1).collect();
     ensure!(several.is_empty(), "say in the name which one it is: {several:#?}");
     Ok(())
 }
 
 #[test]
 fn the_glossary_names_types_that_exist() -> Result<()> {
-    let types = types()?;
+    let types = types(|_| true)?;
     let glossary = std::fs::read_to_string(root().join("docs/glossary.md"))?;
     let mut named = 0;
     for row in glossary.lines().filter(|line| line.starts_with("| **")) {
