@@ -22,7 +22,6 @@ const MAY_USE: &[(&str, &str)] = &[
     ("telemetry", "model"),
     ("config", "model"),
     ("format", "model"),
-    ("iceberg-format", "model env schemas"),
     ("wire", "model env telemetry test-kit"),
     ("tls", "model env telemetry"),
     ("object-io", "model env telemetry tls"),
@@ -58,61 +57,56 @@ const MAY_USE: &[(&str, &str)] = &[
          authorizer monitor schemas",
     ),
     ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
-    ("appends", "model env format wire service"),
-    ("pipelines", "model env format wire control-api groups jobs service"),
     (
         "registry",
         "model env telemetry format wire control-api authorizer schemas service http-server",
     ),
     (
-        "rest",
-        "model env rpc control-api authorizer groups wire schemas service http-server registry \
-         appends",
-    ),
-    (
-        "links",
-        "model env format wire control-api authorizer jobs storage service schemas registry client",
-    ),
-    (
-        "tables",
-        "model env telemetry config format wire object-io control-api jobs storage service schemas \
-         iceberg-format registry http-server",
-    ),
-    ("growth", "model control-api jobs service"),
-    ("metrics-topic", "model env telemetry wire service monitor"),
-    (
         "admin",
-        "model env telemetry rpc control-api tls sasl authorizer monitor wire \
-         groups schemas service http-server registry client links appends pipelines",
+        "model schemas env telemetry wire sasl tls rpc control-api authorizer monitor client \
+         groups service http-server registry",
     ),
     (
         "node",
-        "model env telemetry config format object-io rpc control-api control-plane legacy-format \
-         storage broker admin tls sasl authorizer monitor groups service jobs test-kit client \
-         http-server registry rest links tables metrics-topic growth pipelines",
+        "model config env format telemetry sasl tls object-io rpc control-api authorizer jobs \
+         monitor storage control-plane groups legacy-format service broker http-server registry \
+         admin",
     ),
     (
         "operations",
-        "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         node monitor archive service client sasl authorizer test-kit schemas links pipelines",
+        "model schemas config env format telemetry wire sasl object-io rpc control-api monitor \
+         archive client storage test-kit control-plane service admin node",
     ),
+    ("cli-kit", "model config env telemetry monitor client node operations"),
     (
         "library",
-        "model env config format wire object-io archive storage service broker client node appends",
+        "model config env format wire object-io control-api jobs archive client storage \
+         test-kit service broker node growth metrics-topic appends links pipelines tables rest",
     ),
-    ("steps", "model env format library"),
-    ("outbox", "model env tls library"),
     ("c", "library steps"),
     ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
     ("fuzz", "model env format legacy-format wire tls sasl client control-api schemas"),
     (
         "sim",
-        "model env telemetry config format wire object-io sasl control-api storage \
-         control-plane broker node operations simulated-system test-kit archive groups \
-         service schemas registry links appends pipelines",
+        "model schemas simulated-system config env format telemetry wire sasl object-io \
+         control-api jobs archive storage test-kit control-plane groups service registry node \
+         growth operations appends links pipelines library",
     ),
 ];
+
+/// A feature may use every crate of the core that is below the lists of features. These use further crates.
+const FEATURES_MAY_USE: &[(&str, &str)] = &[
+    ("rest", "appends"),
+    ("tables", "iceberg-format"),
+    ("steps", "library"),
+    ("outbox", "library"),
+    // Its test adds it to the list.
+    ("sample-feature", "library"),
+];
+
+/// The crates that may name a feature: those with its lists, and those above them.
+const ABOVE_FEATURES: &[&str] = &["library", "c", "sim"];
 
 /// Dependencies with few owners, and these.
 const OWNERS: &[(&str, &[&str])] = &[
@@ -122,13 +116,12 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("aws-sdk-s3", &["ottla-object-io"]),
     (
         "kafka-protocol",
-        // Clients; `service` encodes the offsets topic with it; `node` has it for its tests.
+        // Clients; `service` encodes the offsets topic with it.
         &[
             "ottla",
             "ottla-client",
             "ottla-library",
             "ottla-links",
-            "ottla-node",
             "ottla-service",
             "ottla-operations",
             "ottla-wire",
@@ -151,7 +144,8 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("postgres-protocol", &["ottla-outbox"]),
     ("tonic", &["ottla-rpc"]),
     ("tracing-subscriber", &["ottla-telemetry", "ottla-tests"]),
-    ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
+    // Features use it for their commands.
+    ("clap", &["ottla", "ottla-cli-kit", "ottla-fuzz", "ottla-tests", FEATURES]),
     ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
     ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
     ("axum", &["ottla-admin", "ottla-http-server", "ottla-registry", "ottla-rest"]),
@@ -162,6 +156,7 @@ const OWNERS: &[(&str, &[&str])] = &[
         "anyhow",
         &[
             "ottla",
+            "ottla-cli-kit",
             "ottla-client",
             "ottla-wire",
             "ottla-fuzz",
@@ -171,6 +166,9 @@ const OWNERS: &[(&str, &[&str])] = &[
         ],
     ),
 ];
+
+/// Stands for every feature among the [`OWNERS`].
+const FEATURES: &str = "features";
 
 /// Licences that may be linked into an Apache-2.0 program without a word to its users.
 const LICENCES: &[&str] = &[
@@ -238,12 +236,50 @@ fn dependencies_between_crates_point_one_way() -> Result<()> {
         }
     }
     let top = ["ottla", "ottla-tests", "ottla-benches"];
-    for name in manifests.keys() {
+    let features = features()?;
+    for name in manifests.keys().filter(|name| !features.contains(*name)) {
         ensure!(
             top.contains(&name.as_str())
                 || MAY_USE.iter().any(|(known, _)| name.strip_prefix("ottla-") == Some(known)),
             "{name} is new: say here what it may use"
         );
+    }
+    Ok(())
+}
+
+/// The names of the crates in `crates/features`, and of the sample.
+fn features() -> Result<BTreeSet<String>> {
+    let metadata = metadata(&["--no-deps"])?;
+    let mut names = BTreeSet::from(["ottla-sample-feature".to_owned()]);
+    for package in list(&metadata, "packages") {
+        if folder(package)?.starts_with("crates/features") {
+            names.insert(text(package, "name").to_owned());
+        }
+    }
+    Ok(names)
+}
+
+#[test]
+fn the_core_knows_no_feature() -> Result<()> {
+    let features = features()?;
+    for (name, may) in MAY_USE.iter().filter(|(name, _)| !ABOVE_FEATURES.contains(name)) {
+        let feature = may.split(' ').find(|may| features.contains(&format!("ottla-{may}")));
+        ensure!(feature.is_none(), "{name} must not know the feature {feature:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_feature_uses_only_the_core() -> Result<()> {
+    let manifests = manifests(true)?;
+    for feature in features()? {
+        let row = FEATURES_MAY_USE.iter().find(|(name, _)| feature == format!("ottla-{name}"));
+        for used in manifests[&feature].iter().filter_map(|used| used.strip_prefix("ottla-")) {
+            let is_core =
+                MAY_USE.iter().any(|(name, _)| *name == used) && !ABOVE_FEATURES.contains(&used);
+            let is_excepted = row.is_some_and(|(_, may)| *may == used);
+            ensure!(is_core || is_excepted, "{feature} must not know ottla-{used}");
+        }
     }
     Ok(())
 }
@@ -334,10 +370,13 @@ fn tests_turn_on_no_feature_that_a_build_of_the_workspace_lacks() -> Result<()> 
 
 #[test]
 fn heavy_dependencies_have_their_owners() -> Result<()> {
+    let features = features()?;
     for (name, used) in manifests(true)? {
         for (dependency, owners) in OWNERS {
+            let is_owner = owners.contains(&name.as_str())
+                || (owners.contains(&FEATURES) && features.contains(&name));
             ensure!(
-                !used.contains(*dependency) || owners.contains(&name.as_str()),
+                !used.contains(*dependency) || is_owner,
                 "{name} uses {dependency}, which belongs to {owners:?}"
             );
         }
@@ -358,6 +397,7 @@ fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
             "ottla-tests",
             "ottla-sim",
             "ottla-fuzz",
+            "ottla-sample-feature",
             "ottla-simulated-system",
             "ottla-test-kit",
         ];
