@@ -45,7 +45,7 @@ impl Node {
     async fn start(directory: &Path) -> Self {
         let metrics = Metrics::new();
         let mut options = ControllerOptions::new(directory, BrokerId(1));
-        options.jobs.condemned_delay.time = Duration::from_millis(50);
+        options.condemned_delay.time = Duration::from_millis(50);
         let (clock, random) = (Clock::system(), Random::system());
         let controller = Controller::start(options, clock.clone(), random.clone(), metrics.clone())
             .await
