@@ -8,6 +8,7 @@
 //! | `names` | commands, flags, settings, metrics and Kafka's APIs |
 //! | `output` | the JSON that commands print, and the plans of `ottla apply` |
 //! | `routes` | the OpenAPI files |
+//! | `statuses` | the users that each route admits |
 //! | `chart` | the values of the Helm chart |
 //! | `listing`, `schema` | the two comparisons: of names with their types, and of JSON schemas |
 
@@ -17,6 +18,7 @@ mod names;
 mod output;
 mod routes;
 mod schema;
+mod statuses;
 
 use std::path::PathBuf;
 use std::{env, fs};
