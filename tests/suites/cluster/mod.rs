@@ -17,6 +17,7 @@ mod rollback;
 mod spare_ids;
 mod store_away;
 pub(crate) mod upgrade;
+mod upgrade_features;
 mod upgrade_plan;
 mod zone_cut_off;
 
