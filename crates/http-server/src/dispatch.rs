@@ -20,7 +20,7 @@ use crate::body::{PendingBody, discard};
 use crate::caller::HttpCaller;
 use crate::credentials::HttpPeer;
 use crate::error::{HttpError, HttpResponse, HttpResult};
-use crate::gate::{GateRequest, HttpGate};
+use crate::gate::{GateRequest, HttpGate, HttpSecurity};
 use crate::lateness::{RequestArrival, SharedReader, has_lost_session};
 use crate::limits::{QUOTA_WAIT_MAX, REQUEST_QUOTA_WAIT_MAX};
 use crate::media;
@@ -40,6 +40,21 @@ pub(crate) struct HttpPort {
     pub acceptor: Option<Acceptor>,
     pub service: Service,
     pub memory: HttpMemory,
+}
+
+impl HttpPort {
+    pub fn new(
+        api: HttpApi,
+        service: Service,
+        security: HttpSecurity,
+        memory: HttpMemory,
+    ) -> Arc<Self> {
+        let metrics = service.metrics();
+        let has_logins = security.authenticator.is_some();
+        let acceptor = security.tls.as_ref().map(|tls| tls.acceptor(has_logins, metrics));
+        let gate = HttpGate::new(api.info.name, security, metrics);
+        Arc::new(Self { api, gate, acceptor, service, memory })
+    }
 }
 
 /// The parts that the requests of a connection share.

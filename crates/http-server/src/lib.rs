@@ -17,6 +17,7 @@
 //! | Module | Job |
 //! | --- | --- |
 //! | `server`, `roster` | accept, the limit of connections, timeouts and the drain |
+//! | `piped` | the same API without a port |
 //! | `connection`, `activity` | one connection, and the record of its progress |
 //! | `dispatch`, `lateness` | the way of one request; the refusal of a late one |
 //! | `table`, `route`, `path`, `namespace_prefix`, `openapi` | the operations of an API, and their description |
@@ -41,6 +42,7 @@ mod memory;
 mod namespace_prefix;
 mod openapi;
 mod path;
+mod piped;
 mod request;
 mod roster;
 mod route;
@@ -56,6 +58,7 @@ pub use hosts::AllowedHosts;
 pub use logins::HttpLoginWatch;
 pub use memory::{HttpMemory, HttpReservation};
 pub use openapi::{OpenApiFile, OpenApiHead, query_parameters};
+pub use piped::PipedApi;
 pub use request::{HttpRequest, json_fault, no_content};
 pub use route::{HttpRoute, SchemaMaker};
 pub use server::{HttpServer, HttpServerParts};

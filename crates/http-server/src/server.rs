@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::activity::{ClosingReason, ConnectionActivity};
 use crate::connection;
 use crate::dispatch::HttpPort;
-use crate::gate::{HttpGate, HttpSecurity};
+use crate::gate::HttpSecurity;
 use crate::limits::{ACCEPT_PAUSE, CHECK_INTERVAL, DRAIN_TIME_MAX, FULL_REPORT_INTERVAL};
 use crate::memory::HttpMemory;
 use crate::roster::{ConnectionRoster, RosterEntry, RosterKey};
@@ -48,13 +48,9 @@ impl HttpServer {
     pub fn start(listener: Listener, api: HttpApi, parts: HttpServerParts) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let HttpServerParts { service, security, memory, connections_max } = parts;
-        let metrics = service.metrics();
-        let has_logins = security.authenticator.is_some();
-        let acceptor = security.tls.as_ref().map(|tls| tls.acceptor(has_logins, metrics));
-        let gate = HttpGate::new(api.info.name, security, metrics);
         let connections = HttpConnections {
-            open: metrics.http().connections.with([api.info.name]),
-            port: Arc::new(HttpPort { api, gate, acceptor, service, memory }),
+            open: service.metrics().http().connections.with([api.info.name]),
+            port: HttpPort::new(api, service, security, memory),
             tasks: JoinSet::new(),
             roster: ConnectionRoster::default(),
             connections_max,
