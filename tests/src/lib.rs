@@ -20,7 +20,6 @@ pub mod process;
 pub mod scrape;
 pub mod scratch;
 mod tools;
-pub mod wait;
 
 pub mod cluster;
 pub mod disk_faults;
@@ -71,6 +70,7 @@ pub mod paced;
 pub mod progress;
 pub mod torture;
 
+pub use ottla_route_kit::wait;
 pub use route::Route;
 pub use scratch::Scratch;
 pub use tools::tool;

@@ -60,6 +60,8 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
         "crates/object-io/src/backend/file/gate.rs",
         // Its end closes the instance, and a close joins it.
         "crates/library/src/instance.rs",
+        // A fixture of tests, whose requests fail without it.
+        "crates/testing/route-kit/src/memory_broker.rs",
         // Before there is a node, and after.
         "crates/cli-kit/src/output.rs",
         // Reads standard input, which may never end, until the command ends.

@@ -59,7 +59,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
     (
         "registry",
-        "model env telemetry format wire control-api authorizer schemas service http-server",
+        "model env telemetry format wire control-api authorizer schemas service http-server \
+         route-kit",
     ),
     (
         "admin",
@@ -85,6 +86,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("c", "library steps"),
     ("test-kit", "model env format control-api state jobs telemetry"),
+    (
+        "route-kit",
+        "model env telemetry tls sasl rpc object-io storage service http-server test-kit",
+    ),
     ("simulated-system", ""),
     ("fuzz", "model env format legacy-format wire tls sasl client control-api schemas"),
     (
@@ -160,6 +165,7 @@ const OWNERS: &[(&str, &[&str])] = &[
             "ottla-client",
             "ottla-wire",
             "ottla-fuzz",
+            "ottla-route-kit",
             "ottla-sim",
             "ottla-tests",
             "ottla-benches",
@@ -371,12 +377,17 @@ fn tests_turn_on_no_feature_that_a_build_of_the_workspace_lacks() -> Result<()> 
 #[test]
 fn heavy_dependencies_have_their_owners() -> Result<()> {
     let features = features()?;
+    let of_product = manifests(false)?;
     for (name, used) in manifests(true)? {
         for (dependency, owners) in OWNERS {
             let is_owner = owners.contains(&name.as_str())
                 || (owners.contains(&FEATURES) && features.contains(&name));
+            // Tests of routes return the errors of their client.
+            let is_for_routes = *dependency == "anyhow"
+                && used.contains("ottla-route-kit")
+                && !of_product[&name].contains("anyhow");
             ensure!(
-                !used.contains(*dependency) || is_owner,
+                !used.contains(*dependency) || is_owner || is_for_routes,
                 "{name} uses {dependency}, which belongs to {owners:?}"
             );
         }
@@ -387,7 +398,8 @@ fn heavy_dependencies_have_their_owners() -> Result<()> {
 #[test]
 fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
     for (name, used) in manifests(false)? {
-        if ["ottla-tests", "ottla-benches", "ottla-sim"].contains(&name.as_str()) {
+        if ["ottla-tests", "ottla-benches", "ottla-sim", "ottla-route-kit"].contains(&name.as_str())
+        {
             continue;
         }
         let only_tests = [
@@ -397,6 +409,7 @@ fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
             "ottla-tests",
             "ottla-sim",
             "ottla-fuzz",
+            "ottla-route-kit",
             "ottla-sample-feature",
             "ottla-simulated-system",
             "ottla-test-kit",

@@ -1,4 +1,4 @@
-//! Waits with a bound. One that runs out fails its test, whose [`crate::Scratch`] then prints the servers' logs.
+//! Waits with a bound. One that runs out fails its test.
 
 use std::time::Duration;
 

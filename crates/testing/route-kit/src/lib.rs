@@ -1,0 +1,10 @@
+//! Tests of HTTP routes without a process or a socket.
+//!
+//! [`MemoryBroker`] has the real service layer over a state machine and a store in memory. It serves an API to an
+//! [`ApiClient`](api_client::ApiClient), which is also the client of the end-to-end suites.
+
+pub mod api_client;
+mod memory_broker;
+pub mod wait;
+
+pub use memory_broker::MemoryBroker;
