@@ -1,12 +1,12 @@
-//! The schema registry: its API, its rights, real serializers, and ids through kills and a restore.
+//! The schema registry: its rights, real serializers, and ids through kills and a restore.
 
-mod api;
 mod avro_oracle;
 mod avro_pairs;
 mod cluster;
 mod commands;
 mod import;
 mod manual;
+mod restart;
 mod rights;
 mod serializers;
 mod validation;

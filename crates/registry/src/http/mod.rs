@@ -5,6 +5,8 @@ mod parameters;
 mod schemas;
 mod settings;
 mod subjects;
+#[cfg(test)]
+mod tests;
 
 use ottla_http_server::{HttpApi, HttpApiInfo, RouteTable};
 

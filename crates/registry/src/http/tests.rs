@@ -1,11 +1,26 @@
 //! Subjects, versions, references, modes and contexts, with the codes of Confluent's registry.
 
 use anyhow::{Result, ensure};
-use ottla_tests::Scratch;
-use ottla_tests::api_client::ApiClient;
+use ottla_route_kit::MemoryBroker;
+use ottla_route_kit::api_client::ApiClient;
 use serde_json::{Value, json};
 
-use super::{record, register, start};
+use crate::{Registry, http_api};
+
+async fn start() -> Result<(MemoryBroker, ApiClient)> {
+    let broker = MemoryBroker::start().await?;
+    let client = broker.serve(http_api(Registry::new(broker.service())));
+    Ok((broker, client))
+}
+
+/// The request for an Avro record with these fields.
+fn record(fields: Value) -> Value {
+    json!({"schema": json!({"type": "record", "name": "Order", "fields": fields}).to_string()})
+}
+
+async fn register(registry: &ApiClient, subject: &str, schema: &Value) -> Result<Value> {
+    registry.post(&format!("/subjects/{subject}/versions"), schema).await?.json(200)
+}
 
 async fn expect(registry: &ApiClient, path: &str, expected: Value) -> Result<()> {
     let found = registry.get(path).await?.json(200)?;
@@ -17,7 +32,9 @@ async fn refuse(registry: &ApiClient, subject: &str, schema: &Value, code: u32) 
     registry.post(&format!("/subjects/{subject}/versions"), schema).await?.error(code)
 }
 
-async fn equal_schemas_share_an_id(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn equal_schemas_share_an_id() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let first = register(registry, "a", &json!({"schema": "{ \"type\": \"string\" }"})).await?;
     ensure!(
         first["id"] == 1 && first["version"] == 1 && first["schema"] == "\"string\"",
@@ -44,7 +61,9 @@ async fn equal_schemas_share_an_id(registry: &ApiClient) -> Result<()> {
     expect(registry, "/associations/resources/-/orders?resourceType=topic", json!([])).await
 }
 
-async fn each_level_has_its_directions_and_versions(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn each_level_has_its_directions_and_versions() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let with_default = json!([{"name": "n", "type": "int", "default": 0}]);
     let required = json!([{"name": "n", "type": "int"}]);
     // The third schema breaks one direction, and only against the first.
@@ -91,7 +110,9 @@ async fn each_level_has_its_directions_and_versions(registry: &ApiClient) -> Res
         .await
 }
 
-async fn a_deletion_has_two_steps_and_respects_references(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn a_deletion_has_two_steps_and_respects_references() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let part = json!({"schema": r#"{"type":"fixed","name":"Part","size":1}"#});
     let part_id = register(registry, "part", &part).await?["id"].clone();
     let mut whole = record(json!([{"name": "part", "type": "Part"}]));
@@ -126,7 +147,9 @@ async fn a_deletion_has_two_steps_and_respects_references(registry: &ApiClient) 
     Ok(())
 }
 
-async fn an_import_keeps_ids_and_overwrites_nothing(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn an_import_keeps_ids_and_overwrites_nothing() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let guid = "00000000-0000-4000-8000-000000000001";
     let imported = json!({"schema": "\"bytes\"", "id": 500, "version": 7, "guid": guid});
     refuse(registry, "old", &imported, 42205).await?;
@@ -153,7 +176,9 @@ async fn an_import_keeps_ids_and_overwrites_nothing(registry: &ApiClient) -> Res
     registry.put("/mode", &json!({"mode": "READWRITE"})).await?.json(200).map(drop)
 }
 
-async fn a_context_has_its_own_ids(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn a_context_has_its_own_ids() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let schema = json!({"schema": "\"double\""});
     ensure!(register(registry, ":.eu:prices", &schema).await?["id"] == 1);
     expect(registry, "/contexts", json!([".", ".eu"])).await?;
@@ -164,7 +189,9 @@ async fn a_context_has_its_own_ids(registry: &ApiClient) -> Result<()> {
     registry.delete("/contexts/.eu").await?.error(42211).map(drop)
 }
 
-async fn annotations_are_merged_and_inherited(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn annotations_are_merged_and_inherited() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let config = json!({"defaultMetadata": {"properties": {"owner": "shop"}}, "compatibilityGroup": "major"});
     registry.put("/config/contract", &config).await?.json(200)?;
     let rules =
@@ -200,7 +227,9 @@ async fn annotations_are_merged_and_inherited(registry: &ApiClient) -> Result<()
     expect(registry, "/subjects/contract/versions", json!([1, 2, 3])).await
 }
 
-async fn normalization_ignores_order(registry: &ApiClient) -> Result<()> {
+#[tokio::test]
+async fn normalization_ignores_order() -> Result<()> {
+    let (_broker, registry) = &start().await?;
     let spellings = [
         ("JSON", r#"{"type":"string","minLength":1}"#, r#"{"minLength":1,"type":"string"}"#),
         (
@@ -220,28 +249,5 @@ async fn normalization_ignores_order(registry: &ApiClient) -> Result<()> {
         registry.get("/subjects/PROTOBUF/versions/2?format=serialized").await?.json(200)?;
     let request = json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"]});
     ensure!(register(registry, "PROTOBUF", &request).await?["version"] == 2);
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_api_behaves_as_its_clients_expect_and_outlasts_a_kill() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("registry-api")?;
-    let mut server = start(&scratch).await?;
-    let registry = &server.registry();
-    equal_schemas_share_an_id(registry).await?;
-    each_level_has_its_directions_and_versions(registry).await?;
-    a_deletion_has_two_steps_and_respects_references(registry).await?;
-    an_import_keeps_ids_and_overwrites_nothing(registry).await?;
-    a_context_has_its_own_ids(registry).await?;
-    annotations_are_merged_and_inherited(registry).await?;
-    normalization_ignores_order(registry).await?;
-
-    let all = "/schemas?subjectPrefix=:*:&deleted=true";
-    let before = registry.get(all).await?.json(200)?;
-    server.kill().await?;
-    server.start().await?;
-    expect(registry, all, before).await?;
-    scratch.done();
     Ok(())
 }
