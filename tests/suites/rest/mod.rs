@@ -16,8 +16,9 @@ mod schemas;
 mod writes;
 
 use anyhow::{Context, Result, ensure};
+use ottla_route_kit::SeparatedStream;
 use ottla_tests::Scratch;
-use ottla_tests::api_client::{ApiClient, ApiConnection, ApiReply};
+use ottla_tests::api_client::{ApiClient, ApiReply};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
 use serde_json::{Value, json};
@@ -97,51 +98,4 @@ async fn poll(rest: &ApiClient, instance: &str, count: usize) -> Result<Value> {
         records.extend(page.as_array().cloned().context("no list")?);
     }
     Ok(records.into())
-}
-
-/// A response that is a stream of texts with a separator.
-struct SeparatedStream {
-    connection: ApiConnection,
-    separator: &'static str,
-    unread: String,
-}
-
-impl SeparatedStream {
-    async fn new(mut connection: ApiConnection, separator: &'static str) -> Result<Self> {
-        let head = connection.reply_head().await?;
-        ensure!(head.status == 200, "{head:?}");
-        Ok(Self { connection, separator, unread: String::new() })
-    }
-
-    /// Opens a tail.
-    async fn of_events(rest: &ApiClient, path: &str) -> Result<Self> {
-        let mut connection = rest.connect().await?;
-        connection.send_head("GET", path, Some(0)).await?;
-        Self::new(connection, "\n\n").await
-    }
-
-    async fn next(&mut self) -> Result<Option<String>> {
-        loop {
-            if let Some(end) = self.unread.find(self.separator) {
-                let item = self.unread[..end].to_owned();
-                self.unread.drain(..end + self.separator.len());
-                return Ok(Some(item));
-            }
-            let Some(chunk) = self.connection.next_chunk().await? else { return Ok(None) };
-            self.unread.push_str(str::from_utf8(&chunk)?);
-        }
-    }
-
-    /// The next event with data, as an object of its fields.
-    async fn next_event(&mut self) -> Result<Value> {
-        loop {
-            let text = self.next().await?.context("the tail has ended")?;
-            let fields = text.lines().filter_map(|line| line.split_once(": "));
-            let mut event: Value = fields.collect();
-            if let Some(data) = event["data"].as_str() {
-                event["data"] = serde_json::from_str(data)?;
-                return Ok(event);
-            }
-        }
-    }
 }

@@ -41,6 +41,8 @@ mod scalars;
 mod schemas;
 mod sources;
 mod state;
+#[cfg(test)]
+mod tests;
 mod time;
 mod v3;
 mod writing;

@@ -5,6 +5,8 @@
 
 pub mod api_client;
 mod memory_broker;
+mod separated_stream;
 pub mod wait;
 
 pub use memory_broker::MemoryBroker;
+pub use separated_stream::SeparatedStream;
