@@ -1,6 +1,7 @@
 //! Whole nodes, with all features, through their public interface.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod admin;
 mod jobs;
 mod names;
 mod pipelines;
@@ -30,6 +31,11 @@ fn options(flags: &[(&'static str, &str)]) -> NodeOptions {
 }
 
 fn options_with(features: &[FeatureMaker], flags: &[(&'static str, &str)]) -> NodeOptions {
+    let sources = Sources { flags: flags_with(flags), ..Sources::default() };
+    NodeOptions::new(&sources.load().unwrap().config, features).unwrap()
+}
+
+fn flags_with(flags: &[(&'static str, &str)]) -> Vec<(&'static str, String)> {
     let defaults = [
         ("data-dir", "/data"),
         ("object-store", "memory:"),
@@ -38,9 +44,7 @@ fn options_with(features: &[FeatureMaker], flags: &[(&'static str, &str)]) -> No
         ("rpc-listen", "127.0.0.1:0"),
     ];
     let kept = defaults.iter().filter(|(flag, _)| flags.iter().all(|(given, _)| given != flag));
-    let flags = kept.chain(flags).map(|(flag, value)| (*flag, (*value).to_owned())).collect();
-    NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config, features)
-        .unwrap()
+    kept.chain(flags).map(|(flag, value)| (*flag, (*value).to_owned())).collect()
 }
 
 async fn start(options: &NodeOptions) -> Node {

@@ -314,10 +314,6 @@ async fn an_admin_port_without_logins_is_no_way_around_security_or_to_remote_cha
         (true, "POST /v1/user", "", "set admin.authentication"),
         (false, "PUT /v1/log-filter", "forwarded: for=10.0.0.1\r\n", "read-only"),
         (false, "POST /v1/offset-reset", "", "invalid body"),
-        (true, "POST /v1/links", "", "set admin.authentication"),
-        (false, "POST /v1/link-plans", "x-real-ip: 10.0.0.1\r\n", "read-only"),
-        (false, "POST /v1/links/a/pause", "", "no broker runs"),
-        (false, "GET /v1/links/a/b", "", "no such operation"),
     ] {
         let security = AdminSecurity { is_audited, has_console: true, ..Default::default() };
         let listener = net::listen(([127, 0, 0, 1], 0).into()).unwrap();
