@@ -153,6 +153,7 @@ async fn an_import_keeps_ids_and_overwrites_nothing() -> Result<()> {
     let guid = "00000000-0000-4000-8000-000000000001";
     let imported = json!({"schema": "\"bytes\"", "id": 500, "version": 7, "guid": guid});
     refuse(registry, "old", &imported, 42205).await?;
+    register(registry, "a", &json!({"schema": "\"string\""})).await?;
     registry.put("/mode/a", &json!({"mode": "IMPORT"})).await?.error(42205)?;
     registry.put("/mode/old", &json!({"mode": "IMPORT"})).await?.json(200)?;
     for _ in 0..2 {
@@ -179,6 +180,7 @@ async fn an_import_keeps_ids_and_overwrites_nothing() -> Result<()> {
 #[tokio::test]
 async fn a_context_has_its_own_ids() -> Result<()> {
     let (_broker, registry) = &start().await?;
+    register(registry, "a", &json!({"schema": "\"string\""})).await?;
     let schema = json!({"schema": "\"double\""});
     ensure!(register(registry, ":.eu:prices", &schema).await?["id"] == 1);
     expect(registry, "/contexts", json!([".", ".eu"])).await?;

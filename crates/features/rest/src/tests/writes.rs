@@ -10,7 +10,7 @@ use super::{column, media_type, produce, produce_numbers, start};
 async fn metadata_shows_topics_and_offsets() -> Result<()> {
     let (broker, rest) = start().await?;
     broker.create_topic("bytes", 1, &[]).await?;
-    broker.create_topic("keyed", 7, &[]).await?;
+    broker.create_topic("keyed", 7, &[("retention.ms", "-1")]).await?;
     produce_numbers(&rest, "bytes", 0..3, 1).await?;
     ensure!(rest.get("/topics").await?.json(200)? == json!(["bytes", "keyed"]));
     let broker = rest.get("/brokers").await?.json(200)?["brokers"][0].clone();
