@@ -82,7 +82,7 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "library",
         "model config env format wire object-io control-api jobs archive client storage \
-         test-kit service broker node growth metrics-topic appends links pipelines tables rest",
+         test-kit service broker node",
     ),
     ("c", "library steps"),
     ("test-kit", "model env format control-api state jobs telemetry"),
@@ -106,8 +106,6 @@ const FEATURES_MAY_USE: &[(&str, &str)] = &[
     ("tables", "iceberg-format"),
     ("steps", "library"),
     ("outbox", "library"),
-    // Its test adds it to the list.
-    ("sample-feature", "library"),
 ];
 
 /// The crates that may name a feature: those with its lists, and those above them.
@@ -231,18 +229,21 @@ fn manifests(development: bool) -> Result<BTreeMap<String, BTreeSet<String>>> {
 #[test]
 fn dependencies_between_crates_point_one_way() -> Result<()> {
     let manifests = manifests(true)?;
+    let features = features()?;
     for (name, may) in MAY_USE {
+        let has_list = *name == "library";
         let name = format!("ottla-{name}");
         let used = manifests.get(&name).with_context(|| format!("no crate {name}"))?;
         for dependency in used.iter().filter(|used| used.starts_with("ottla")) {
+            let is_listed = has_list && features.contains(dependency);
             ensure!(
-                may.split(' ').any(|may| dependency.strip_prefix("ottla-") == Some(may)),
+                is_listed
+                    || may.split(' ').any(|may| dependency.strip_prefix("ottla-") == Some(may)),
                 "{name} must not know {dependency} (style: Layout)"
             );
         }
     }
     let top = ["ottla", "ottla-tests", "ottla-benches"];
-    let features = features()?;
     for name in manifests.keys().filter(|name| !features.contains(*name)) {
         ensure!(
             top.contains(&name.as_str())
@@ -277,7 +278,8 @@ fn the_core_knows_no_feature() -> Result<()> {
 
 #[test]
 fn a_feature_uses_only_the_core() -> Result<()> {
-    let manifests = manifests(true)?;
+    // Its tests may start a node with all features.
+    let manifests = manifests(false)?;
     for feature in features()? {
         let row = FEATURES_MAY_USE.iter().find(|(name, _)| feature == format!("ottla-{name}"));
         for used in manifests[&feature].iter().filter_map(|used| used.strip_prefix("ottla-")) {
