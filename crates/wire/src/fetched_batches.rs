@@ -32,9 +32,19 @@ pub struct FetchedBatch<B> {
 }
 
 impl FetchedBatches {
-    /// The batches in their order, up to the first damaged header.
+    /// The batches in their order, with an error for a damaged header or marker.
+    ///
+    /// A reader checks the checksum of each batch that it decodes. It decodes no marker, so markers are checked here:
+    /// otherwise one flipped bit could make a batch of records look like a marker, and the reader would skip it.
     pub fn iter(&self) -> impl Iterator<Item = Result<FetchedBatch<&[u8]>, BatchError>> {
-        mark_aborted(batch::walk(&self.bytes), self.aborted.clone())
+        let checked = batch::walk(&self.bytes).map(|walked| {
+            let (header, bytes) = walked?;
+            if header.is_control() {
+                batch::check(bytes)?;
+            }
+            Ok((header, bytes))
+        });
+        mark_aborted(checked, self.aborted.clone())
     }
 }
 
@@ -111,6 +121,16 @@ mod tests {
             batch::parse(&batch.stamp(BatchSender::Transactional(producer, Sequence::ZERO)))
                 .unwrap();
         BatchHeader { base_offset, attributes: header.attributes | attributes, ..header }
+    }
+
+    #[test]
+    fn records_whose_damage_makes_them_look_like_a_marker_are_an_error() {
+        /// The low byte of a batch's attributes.
+        const ATTRIBUTES_END: usize = 22;
+        let mut bytes = crate::fetched::batch_of_value("record".into(), 0).to_vec();
+        bytes[ATTRIBUTES_END] |= CONTROL as u8;
+        let damaged = FetchedBatches { bytes: bytes.into(), aborted: Vec::new() };
+        assert!(matches!(damaged.iter().next(), Some(Err(BatchError::Crc { .. }))));
     }
 
     #[test]
