@@ -156,3 +156,8 @@ fn a_slow_broker_serves_its_clients_and_a_refusing_one_lets_them_move() {
 fn writes_resume_whenever_a_majority_of_the_controllers_is_connected() {
     assert_rules_hold(Subject::BrokenLinks);
 }
+
+#[test]
+fn brokers_of_a_zone_exchange_only_the_records_that_they_serve() {
+    assert_rules_hold(Subject::ZoneCache);
+}

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use ottla_control_api::InlineConfigs;
-use ottla_telemetry::Metrics;
 
 use super::steps::{HARM_MS, small_cluster};
 use super::{RuleDefect, Scenario};
@@ -96,11 +95,6 @@ fn without_compactor() -> Layout {
 }
 
 impl World {
-    /// The sum of a counter of all running nodes.
-    fn total(&self, counter: impl Fn(&Metrics) -> u64) -> u64 {
-        self.servers.iter().filter_map(|server| Some(counter(server.node()?.metrics()))).sum()
-    }
-
     fn flushes(&self, outcome: &str) -> u64 {
         self.total(|metrics| metrics.inline().flushes.with([outcome]).get())
     }

@@ -44,6 +44,7 @@ mod stores;
 pub(super) mod tables;
 mod transaction_defects;
 mod transactions;
+mod zone_cache;
 
 use std::process::Command;
 
@@ -130,6 +131,8 @@ pub enum Subject {
     SlowBrokers,
     /// Controllers that reach only some of the others.
     BrokenLinks,
+    /// The bytes that the brokers of a zone exchange.
+    ZoneCache,
 }
 
 struct Scenario {
@@ -141,7 +144,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 31] = [
+    const ALL: [Self; 32] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -173,6 +176,7 @@ impl Subject {
         Self::StaleChanges,
         Self::SlowBrokers,
         Self::BrokenLinks,
+        Self::ZoneCache,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -208,6 +212,7 @@ impl Subject {
             Self::StaleChanges => stale_changes::SCENARIOS,
             Self::SlowBrokers => slow_brokers::SCENARIOS,
             Self::BrokenLinks => broken_links::SCENARIOS,
+            Self::ZoneCache => zone_cache::SCENARIOS,
         }
     }
 }

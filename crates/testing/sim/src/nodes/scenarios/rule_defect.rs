@@ -24,6 +24,7 @@ use tokio::time::timeout;
 
 use super::links;
 use super::share::ShareDefect;
+use super::zone_cache::EarlierBrokersWatch;
 use super::{appends, classes, merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
@@ -187,6 +188,8 @@ pub enum RuleDefect {
     TaskIssuedEarly,
     /// A broker asks the leader for all brokers whenever one of them changes.
     BrokersReadAtEachChange,
+    /// A broker asks the others of its zone for whole blocks.
+    WholeBlocksRequested,
     /// A rule of share groups is missing.
     Share(ShareDefect),
 }
@@ -415,6 +418,7 @@ impl ControlPlane for BrokenRule {
                 Box::new(WatchWithout(watch, |change| matches!(change, Change::Aborted { .. })))
             }
             RuleDefect::StoredRightsNotShown => Box::new(EmptyTablesWatch(watch)),
+            RuleDefect::WholeBlocksRequested => Box::new(EarlierBrokersWatch(watch)),
             RuleDefect::BrokersReadAtEachChange => {
                 Box::new(RereadingWatch::new(watch, Arc::clone(&self.inner)))
             }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use ottla_control_plane::raft::messages::quorum::QuorumRequest;
+use ottla_telemetry::Metrics;
 use tokio::sync::oneshot;
 
 use super::RuleDefect;
@@ -62,6 +63,11 @@ impl World {
     /// Whether this defect is planted.
     pub(super) fn has(&self, defect: RuleDefect) -> bool {
         self.shared.rule_defect == Some(defect)
+    }
+
+    /// The sum of a counter of all running nodes.
+    pub(super) fn total(&self, counter: impl Fn(&Metrics) -> u64) -> u64 {
+        self.servers.iter().filter_map(|server| Some(counter(server.node()?.metrics()))).sum()
     }
 
     /// Starts the cluster, and runs until all clients work.
@@ -133,12 +139,17 @@ impl World {
 
     /// I-OWNER: a reader gets every acknowledged batch from this broker.
     pub(super) fn read_acknowledged(&mut self, broker: SocketAddr) -> Result<(), Violation> {
+        self.read_acknowledged_at(self.pinned_to(broker))
+    }
+
+    /// The same from the brokers that clients at this place use.
+    pub(super) fn read_acknowledged_at(&mut self, place: ClientPlace) -> Result<(), Violation> {
         assert!(self.owner.acknowledged() > 0, "a scenario has records to lose");
         self.client().stop_producers();
         // The reader skips lost records, and the checker misses them.
         self.client().expect_trims();
         self.owner.expect_last_reader();
-        let reader = Reader::new(self.client().at(self.pinned_to(broker)), TOPIC);
+        let reader = Reader::new(self.client().at(place), TOPIC);
         self.zones[0].process.spawn(reader.run());
         let deadline_ms = self.now_ms + READ_MS_MAX;
         while self.owner.all_are_found().is_err() && self.now_ms < deadline_ms {
