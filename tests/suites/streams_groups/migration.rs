@@ -7,7 +7,6 @@ use super::application::{GROUP, WordCount, stop};
 use super::{SHORT_HEARTBEATS, start_node};
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn a_classic_application_continues_in_a_streams_group_and_back() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-migration")?;

@@ -13,7 +13,6 @@ const WORDS: usize = 8_000;
 const LAG: usize = 500;
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn a_new_instance_warms_up_before_it_takes_a_store() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-warmup")?;
@@ -39,7 +38,6 @@ async fn a_new_instance_warms_up_before_it_takes_a_store() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn an_application_without_records_comes_to_balance() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-idle")?;
@@ -57,7 +55,6 @@ async fn an_application_without_records_comes_to_balance() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn standby_tasks_take_over_from_a_killed_instance() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-standby")?;
@@ -85,7 +82,6 @@ async fn standby_tasks_take_over_from_a_killed_instance() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn a_static_member_keeps_its_tasks_through_a_restart() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-static")?;

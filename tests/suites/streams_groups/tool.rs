@@ -19,7 +19,6 @@ async fn says(count: &mut WordCount, arguments: &str, words: &str) -> Result<()>
 }
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn the_tool_describes_resets_and_deletes_a_group() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-tool")?;
@@ -58,7 +57,6 @@ async fn the_tool_describes_resets_and_deletes_a_group() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "make test-long"]
 async fn a_group_is_not_ready_until_its_source_topic_exists() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("streams-groups-not-ready")?;
