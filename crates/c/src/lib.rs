@@ -21,3 +21,5 @@ mod signals;
 mod sources;
 mod steps;
 mod table;
+#[cfg(test)]
+mod tests;

@@ -7,8 +7,7 @@ use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, share, topic};
 use serde_json::{Value, json};
 
-use super::queues::{acknowledge, fetch};
-use super::{create_instance, numbers, poll, produce_numbers, subscribe};
+use super::{acknowledge, create_instance, fetch, numbers, poll, produce_numbers, subscribe};
 
 /// Three brokers with the numbers 0 to 59 in the topic `t`, and an instance of the first that has subscribed to it.
 async fn start(scratch: &Scratch) -> Result<(Cluster, Vec<ApiClient>, String)> {

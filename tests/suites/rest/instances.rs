@@ -1,32 +1,24 @@
-//! Consumer instances on one broker.
+//! Consumer instances on one broker, beside a Kafka consumer and through a stop. `crates/features/rest` tests their routes.
 
 use anyhow::{Result, ensure};
-use ottla_tests::api_client::ApiClient;
 use ottla_tests::ottla::Ottla;
-use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 use rdkafka::Message;
 use rdkafka::consumer::Consumer;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{
-    column, create_instance, kafka, media_type, numbers, poll, produce_numbers, start, subscribe,
-};
+use super::{create_instance, kafka, numbers, poll, produce_numbers, start, subscribe};
 
 #[tokio::test]
-async fn an_instance_behaves_as_in_confluents_proxy() -> Result<()> {
+async fn an_instance_hands_its_position_to_its_successor() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("rest-instances")?;
     let mut server = start(&scratch).await?;
     let rest = server.rest();
     topic::create(&server.bootstrap(), "one", 1).await?;
     produce_numbers(&rest, "one", 0..10, 1).await?;
-    positions_and_commits_differ_by_one(&server).await?;
-    misuse_has_confluents_codes(&rest).await?;
-    an_unreadable_record_is_never_skipped(&server).await?;
-    two_instances_share_a_pattern(&server).await?;
+    a_kafka_consumer_continues_behind_a_commit(&server).await?;
     a_vanished_client_skips_nothing(&server).await?;
-    a_new_topic_inherits_no_position(&server).await?;
 
     let instance = create_instance(&rest, "stopped", "a", json!({})).await?;
     subscribe(&rest, &instance, "one").await?;
@@ -43,131 +35,18 @@ async fn an_instance_behaves_as_in_confluents_proxy() -> Result<()> {
     Ok(())
 }
 
-fn first_partition(topic: &str) -> Value {
-    json!({"partitions": [{"topic": topic, "partition": 0}]})
-}
-
-fn offset_in(topic: &str, offset: i64) -> Value {
-    json!({"offsets": [{"topic": topic, "partition": 0, "offset": offset}]})
-}
-
-async fn committed(rest: &ApiClient, instance: &str, topic: &str) -> Result<Value> {
-    let body = first_partition(topic).to_string();
-    let reply =
-        rest.send("GET", &format!("{instance}/offsets"), body.as_bytes()).await?.json(200)?;
-    Ok(column(&reply["offsets"], "offset"))
-}
-
-async fn positions_and_commits_differ_by_one(server: &Ottla) -> Result<()> {
+async fn a_kafka_consumer_continues_behind_a_commit(server: &Ottla) -> Result<()> {
     let rest = server.rest();
     let instance =
-        create_instance(&rest, "manual", "a%2Fb c", json!({"auto.commit.enable": "false"})).await?;
-    let at = |path: &str| format!("{instance}/{path}");
+        create_instance(&rest, "manual", "a", json!({"auto.commit.enable": "false"})).await?;
     subscribe(&rest, &instance, "one").await?;
-    ensure!(rest.get(&at("subscription")).await?.json(200)? == json!({"topics": ["one"]}));
-    let first = rest.get(&at("records?timeout=0&max_bytes=2")).await?.json(200)?;
-    let record = |offset| json!({"topic": "one", "key": null, "value": offset, "partition": 0, "offset": offset});
-    ensure!(first == json!([record(0), record(1)]), "{first}");
-    ensure!(rest.get(&at("assignments")).await?.json(200)? == first_partition("one"));
-    let detailed =
-        rest.get(&at("records?max_bytes=1&include=headers,timestamp")).await?.json(200)?;
-    ensure!(detailed[0]["headers"] == json!([]) && detailed[0]["timestamp"].is_i64(), "{detailed}");
-    ensure!(committed(&rest, &instance, "one").await? == json!([]));
-    rest.send("POST", &at("offsets"), b"").await?.json(200)?;
-    ensure!(committed(&rest, &instance, "one").await? == json!([3]));
-    rest.post(&at("offsets"), &offset_in("one", 6)).await?.json(200)?;
-    ensure!(committed(&rest, &instance, "one").await? == json!([7]));
-    let by_time = json!({"timestamps": [{"topic": "one", "partition": 0, "timestamp": 0}]});
-    for (path, body, next) in [
-        ("positions", offset_in("one", 8), json!([8])),
-        ("positions/beginning", first_partition("one"), json!([0])),
-        ("positions/end", first_partition("one"), json!([])),
-        ("positions", by_time, json!([0])),
-        ("positions", offset_in("one", 1_000), json!([0])),
-    ] {
-        rest.post(&at(path), &body).await?.json(204)?;
-        let read = rest.get(&at("records?timeout=0&max_bytes=1")).await?.json(200)?;
-        ensure!(column(&read, "offset") == next, "{body}: {read}");
-    }
+    poll(&rest, &instance, 10).await?;
+    let last_read = json!({"offsets": [{"topic": "one", "partition": 0, "offset": 6}]});
+    rest.post(&format!("{instance}/offsets"), &last_read).await?.json(200)?;
     rest.delete(&instance).await?.json(204)?;
-    rest.delete(&instance).await?.error(40403)?;
     let successor = kafka::consumer(server, "manual")?;
     successor.subscribe(&["one"])?;
     ensure!(kafka::next(&successor)?.offset() == 7);
-    Ok(())
-}
-
-async fn misuse_has_confluents_codes(rest: &ApiClient) -> Result<()> {
-    let instance =
-        create_instance(rest, "misuse", "a", json!({"auto.offset.reset": "none"})).await?;
-    let at = |path: &str| format!("{instance}/{path}");
-    rest.post("/consumers/misuse", &json!({"name": "a"})).await?.error(40902)?;
-    for setting in ["format", "auto.offset.reset", "auto.commit.enable"] {
-        rest.post("/consumers/misuse", &json!({setting: "wrong"})).await?.error(42204)?;
-    }
-    rest.get(&at("records")).await?.error(40903)?;
-    rest.post(&at("subscription"), &json!({"topic_pattern": "("})).await?.error(422)?;
-    subscribe(rest, &instance, "one").await?;
-    rest.header("accept", &media_type("binary")).get(&at("records")).await?.error(40601)?;
-    ensure!(rest.get(&at("records")).await?.error(40903)?.contains("auto.offset.reset"));
-    rest.post(&at("assignments"), &first_partition("one")).await?.error(40903)?;
-    rest.post(&at("subscription"), &json!({"topic_pattern": "o.*"})).await?.error(40903)?;
-    rest.post(&at("positions"), &offset_in("other", 0)).await?.error(40903)?;
-    rest.delete(&at("subscription")).await?.json(204)?;
-    rest.post(&at("assignments"), &first_partition("one")).await?.json(204)?;
-    rest.post(&at("subscription"), &json!({"topics": ["one"]})).await?.error(40903)?;
-    let unnamed = rest.send("POST", "/consumers/misuse", b"").await?.json(200)?;
-    ensure!(unnamed["instance_id"].is_string());
-    Ok(())
-}
-
-async fn an_unreadable_record_is_never_skipped(server: &Ottla) -> Result<()> {
-    let rest = server.rest();
-    topic::create(&server.bootstrap(), "mixed", 1).await?;
-    kafka::write_transactions(server, "mixed")?;
-    kafka::write(&kafka::producer(server, &[])?, "mixed", &["no JSON", "5"])?;
-    let instance =
-        create_instance(&rest, "mixed", "a", json!({"isolation.level": "read_committed"})).await?;
-    rest.post(&format!("{instance}/assignments"), &first_partition("mixed")).await?.json(204)?;
-    ensure!(numbers(&poll(&rest, &instance, 2).await?) == [1, 4]);
-    for _ in 0..2 {
-        let message = rest.get(&format!("{instance}/records?timeout=60000")).await?.error(42206)?;
-        ensure!(message.contains("offset 7"), "{message}");
-    }
-    ensure!(committed(&rest, &instance, "mixed").await? == json!([7]));
-    rest.post(&format!("{instance}/positions"), &offset_in("mixed", 8)).await?.json(204)?;
-    ensure!(numbers(&poll(&rest, &instance, 1).await?) == [5]);
-    Ok(())
-}
-
-async fn two_instances_share_a_pattern(server: &Ottla) -> Result<()> {
-    let rest = server.rest();
-    topic::create(&server.bootstrap(), "pair", 2).await?;
-    produce_numbers(&rest, "pair", 0..2, 2).await?;
-    let mut instances = Vec::new();
-    for name in ["a", "b"] {
-        let instance =
-            create_instance(&rest, "pair", name, json!({"auto.offset.reset": "latest"})).await?;
-        rest.post(&format!("{instance}/subscription"), &json!({"topic_pattern": "pa.r"}))
-            .await?
-            .json(204)?;
-        if name == "a" {
-            produce_numbers(&rest, "pair", 2..4, 2).await?;
-            ensure!(numbers(&poll(&rest, &instance, 2).await?) == [2, 3]);
-        }
-        instances.push(instance);
-    }
-    // The first one commits and gives up a partition without a request.
-    let wait = Wait::new("a partition for the second instance", SOON);
-    while rest.get(&format!("{}/assignments", instances[1])).await?.json(200)?["partitions"]
-        == json!([])
-    {
-        wait.pause().await?;
-    }
-    produce_numbers(&rest, "pair", 4..6, 2).await?;
-    let mut read = numbers(&poll(&rest, &instances[0], 1).await?);
-    read.extend(numbers(&poll(&rest, &instances[1], 1).await?));
-    ensure!(read == [4, 5] || read == [5, 4], "{read:?}");
     Ok(())
 }
 
@@ -183,30 +62,5 @@ async fn a_vanished_client_skips_nothing(server: &Ottla) -> Result<()> {
     rest.get(&format!("{instance}/assignments")).await?.json(200)?;
     produce_numbers(&rest, "late", 0..1, 1).await?;
     ensure!(numbers(&poll(&rest, &instance, 1).await?) == [0]);
-    Ok(())
-}
-
-async fn a_new_topic_inherits_no_position(server: &Ottla) -> Result<()> {
-    let rest = server.rest();
-    topic::create(&server.bootstrap(), "again", 1).await?;
-    produce_numbers(&rest, "again", 0..3, 1).await?;
-    let subscribed = create_instance(&rest, "subscribed", "a", json!({})).await?;
-    subscribe(&rest, &subscribed, "again").await?;
-    let assigned = create_instance(&rest, "assigned", "a", json!({})).await?;
-    let as_text = json!({"partitions": [{"topic": "again", "partition": "0"}]});
-    rest.post(&format!("{assigned}/assignments"), &as_text).await?.json(204)?;
-    for instance in [&subscribed, &assigned] {
-        poll(&rest, instance, 3).await?;
-    }
-    topic::delete(&server.bootstrap(), "again").await?;
-    topic::create(&server.bootstrap(), "again", 1).await?;
-    produce_numbers(&rest, "again", 10..15, 1).await?;
-    for instance in [&subscribed, &assigned] {
-        let offsets = format!("{instance}/offsets");
-        rest.post(&offsets, &offset_in("again", 2)).await?.error(40401)?;
-        let read = numbers(&poll(&rest, instance, 1).await?);
-        ensure!(read == [10, 11, 12, 13, 14], "{instance}: {read:?}");
-        rest.post(&offsets, &offset_in("again", 2)).await?.json(200)?;
-    }
     Ok(())
 }

@@ -10,8 +10,9 @@ use ottla_tests::security::{ADMIN, PASSWORD, SecurityFiles};
 use ottla_tests::wait::{SOON, Wait};
 use serde_json::json;
 
-use super::queues::{acknowledge, fetch};
-use super::{SeparatedStream, create_instance, poll, produce, produce_numbers, subscribe};
+use super::{
+    SeparatedStream, acknowledge, create_instance, fetch, poll, produce, produce_numbers, subscribe,
+};
 
 #[tokio::test]
 async fn a_user_reaches_only_its_topics_groups_and_instances() -> Result<()> {

@@ -1,11 +1,9 @@
-//! Durable steps: each row of the contract, the loss of records, and an engine that is killed.
+//! Durable steps beside an operator's commands, lost records and kills. `crates/features/steps` tests their contract.
 
+mod administration;
 mod aliases;
 mod engine;
-mod input;
 mod losses;
-mod opening;
-mod output;
 
 use std::fmt::Debug;
 use std::ops::Range;

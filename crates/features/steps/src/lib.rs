@@ -23,6 +23,8 @@ mod limits;
 mod output;
 mod store;
 mod tally;
+#[cfg(test)]
+mod tests;
 
 pub use config::{StepInputConfig, StepOutputConfig};
 pub use factory::{StepEndpoint, StepFactory};

@@ -52,6 +52,8 @@ mod rejected;
 mod rows;
 #[cfg(feature = "iceberg")]
 mod scheduler;
+#[cfg(all(test, feature = "iceberg"))]
+mod tests;
 #[cfg(feature = "iceberg")]
 mod writer;
 #[cfg(feature = "iceberg")]

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod admin;
+mod errors;
 mod jobs;
 mod names;
 mod pipelines;

@@ -3,16 +3,17 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_env::{Clock, Random};
 use ottla_http_server::{HttpApi, PipedApi};
 use ottla_model::{ClusterId, Principal};
+use ottla_object_io::Store;
 use ottla_rpc::RpcError;
 use ottla_service::{
-    BrokerOptions, BrokerParts, BrokerSecurity, Caller, EarlierReleases, NewTopic, PartitionsOf,
-    RegisteredService, RunningService, Service, ServiceError, TopicChangeOptions,
+    BrokerOptions, BrokerParts, BrokerSecurity, Caller, EarlierReleases, PartitionsOf,
+    RegisteredService, RunningService, Service, ServiceError,
 };
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
@@ -24,20 +25,26 @@ use crate::api_client::ApiClient;
 /// The only broker of a cluster in memory, with the default settings.
 pub struct MemoryBroker {
     running: RunningService,
+    control: Arc<MemoryControl>,
+    store: Arc<dyn Store>,
 }
 
 impl MemoryBroker {
+    /// The id in the keys of its objects.
+    pub const CLUSTER: ClusterId = ClusterId(1);
+
     /// Starts a new cluster.
     pub async fn start() -> Result<Self> {
         let metrics = Metrics::new();
         let store = ottla_object_io::memory();
+        let control = Arc::new(MemoryControl::default());
         let parts = BrokerParts {
-            control: Arc::new(MemoryControl::default()),
+            control: control.clone(),
             zone: None,
             cache: Cache::with_default_size(&metrics),
-            cluster: ClusterId(1),
+            cluster: Self::CLUSTER,
             write: WriteOptions::for_store(&*store),
-            store,
+            store: Arc::clone(&store),
             clock: Clock::system(),
             random: Random::seeded(1),
             metrics,
@@ -45,7 +52,7 @@ impl MemoryBroker {
         };
         tokio::spawn(parts.security.store.follow(parts.control.clone(), Random::seeded(2)));
         let registered = Box::pin(RegisteredService::new(BrokerOptions::default(), parts)).await?;
-        Ok(Self { running: registered.start(&NoOtherBroker).await? })
+        Ok(Self { running: registered.start(&NoOtherBroker).await?, control, store })
     }
 
     /// Its operations.
@@ -53,31 +60,25 @@ impl MemoryBroker {
         self.running.service().clone()
     }
 
+    /// Its control plane, on which a test can run jobs and script faults.
+    pub fn control(&self) -> Arc<MemoryControl> {
+        Arc::clone(&self.control)
+    }
+
+    /// Its object store.
+    pub fn store(&self) -> Arc<dyn Store> {
+        Arc::clone(&self.store)
+    }
+
+    /// A user without a login, who has every right here.
+    pub fn caller(&self) -> Caller {
+        let address = (Ipv4Addr::LOCALHOST, 0).into();
+        self.running.service().local_caller(Principal::anonymous(), address, "test")
+    }
+
     /// Serves an API until the last copy of the client is dropped.
     pub fn serve(&self, api: HttpApi) -> ApiClient {
         ApiClient::piped(PipedApi::new(api, self.service()))
-    }
-
-    /// Creates a topic.
-    pub async fn create_topic(
-        &self,
-        name: &str,
-        partitions: i32,
-        configs: &[(&str, &str)],
-    ) -> Result<()> {
-        let service = self.running.service();
-        let caller =
-            service.local_caller(Principal::anonymous(), (Ipv4Addr::LOCALHOST, 0).into(), "test");
-        let topic = NewTopic {
-            name,
-            partitions: Some(partitions),
-            replication_factor: None,
-            assignments: Vec::new(),
-            configs: configs.iter().map(|(name, value)| (*name, Some(*value))).collect(),
-        };
-        let mut created =
-            service.create_topics(&caller, vec![topic], TopicChangeOptions::default()).await;
-        created.remove(0).1.map(drop).map_err(|error| anyhow!("create {name}: {error}"))
     }
 }
 

@@ -1,13 +1,20 @@
 //! The statuses and formats of the routes, on a broker in memory.
 
 mod events;
+mod instances;
+mod queues;
+mod reads;
+mod schemas;
 mod writes;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use ottla_registry::Registry;
 use ottla_route_kit::MemoryBroker;
-use ottla_route_kit::api_client::{ApiClient, ApiReply};
-use serde_json::{Value, json};
+use ottla_route_kit::api_client::ApiClient;
+use ottla_route_kit::rest_calls::{
+    acknowledge, column, create_instance, fetch, media_type, numbers, poll, produce,
+    produce_numbers, subscribe,
+};
 
 use crate::{RestState, http_api};
 
@@ -16,31 +23,4 @@ async fn start() -> Result<(MemoryBroker, ApiClient)> {
     let state = RestState::start(broker.service(), Registry::new(broker.service()));
     let client = broker.serve(http_api(state));
     Ok((broker, client))
-}
-
-fn media_type(format: &str) -> String {
-    format!("application/vnd.kafka.{format}.v2+json")
-}
-
-async fn produce(rest: &ApiClient, format: &str, topic: &str, body: &Value) -> Result<ApiReply> {
-    rest.header("content-type", &media_type(format)).post(&format!("/topics/{topic}"), body).await
-}
-
-/// Writes numbers as JSON values, each to the partition of its remainder.
-async fn produce_numbers(
-    rest: &ApiClient,
-    topic: &str,
-    numbers: std::ops::Range<i64>,
-    partitions: i64,
-) -> Result<()> {
-    let records: Vec<_> =
-        numbers.map(|number| json!({"value": number, "partition": number % partitions})).collect();
-    let stored = produce(rest, "json", topic, &json!({"records": records})).await?.json(200)?;
-    ensure!(column(&stored["offsets"], "error") == json!(vec![(); records.len()]), "{stored}");
-    Ok(())
-}
-
-/// One member of each object in a list.
-fn column(list: &Value, name: &str) -> Value {
-    list.as_array().into_iter().flatten().map(|object| object[name].clone()).collect()
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use ottla::{Fault, ProducerOptions, StepOutput, StepOutputConfig, StepWarning};
+use ottla_library::{Fault, ProducerOptions};
 use tokio::time::timeout;
 
 use super::*;
+use crate::{StepOutput, StepOutputConfig, StepWarning};
 
 async fn open(factory: &StepFactory) -> Result<StepOutput> {
     Ok(factory.output(NAME, StepOutputConfig::new(TOPIC)).await?)
@@ -32,7 +33,6 @@ async fn expect_stored(ottla: &Ottla, expected: Range<u32>) -> Result<()> {
 
 #[tokio::test]
 async fn a_repeated_step_is_discarded_and_more_is_appended_to_the_last() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
     expect_error(output.write(numbered(0..1)).await, ErrorKind::Invalid, "call `start_step`")?;
@@ -57,7 +57,6 @@ async fn a_repeated_step_is_discarded_and_more_is_appended_to_the_last() -> Resu
 
 #[tokio::test]
 async fn other_fewer_or_more_records_in_an_earlier_step_give_a_warning() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
     for (step, values) in [(0, 0..2), (1, 2..4), (2, 4..6), (4, 6..8)] {
@@ -81,7 +80,6 @@ async fn other_fewer_or_more_records_in_an_earlier_step_give_a_warning() -> Resu
 
 #[tokio::test]
 async fn an_expired_step_cannot_be_started_again() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
     for step in 0..3 {
@@ -102,7 +100,6 @@ async fn an_expired_step_cannot_be_started_again() -> Result<()> {
 
 #[tokio::test]
 async fn a_write_that_fails_is_cancelled_or_loses_its_producer_is_stored_once() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(2).await?;
     let mut output = open(&factory).await?;
     output.start_step(0)?;
@@ -131,7 +128,6 @@ async fn a_write_that_fails_is_cancelled_or_loses_its_producer_is_stored_once() 
 
 #[tokio::test]
 async fn an_idle_engine_changes_nothing() -> Result<()> {
-    ottla_tests::isolate!(Light);
     const DENIED: i16 = 53;
     let (ottla, factory) = start(1).await?;
     let input = factory.input("input", config()).await?;
@@ -151,7 +147,6 @@ async fn an_idle_engine_changes_nothing() -> Result<()> {
 #[tokio::test]
 #[ignore = "make test-long"]
 async fn written_steps_that_never_expire_meet_a_bound() -> Result<()> {
-    ottla_tests::isolate!(Light);
     const BOUND: u32 = 10_000;
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
@@ -168,7 +163,6 @@ async fn written_steps_that_never_expire_meet_a_bound() -> Result<()> {
 
 #[tokio::test]
 async fn a_refused_write_names_its_record_and_reports_none_as_stored() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
     output.start_step(0)?;
@@ -186,22 +180,4 @@ async fn a_refused_write_names_its_record_and_reports_none_as_stored() -> Result
         ensure!(error.to_string().ends_with("change or remove record 2"), "{error}");
     }
     expect_stored(&ottla, 0..1).await
-}
-
-#[tokio::test]
-#[ignore = "make test-long"]
-async fn a_write_that_a_quota_holds_beyond_its_timeout_asks_for_smaller_ones() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("steps-quota")?;
-    let (server, ottla, factory) = start_process(&scratch).await?;
-    let config = StepOutputConfig::new(TOPIC).transaction_timeout(Duration::from_secs(2));
-    let mut output = factory.output(NAME, config).await?;
-    server.ask_as_client("quota set --default user producer_byte_rate=200KiB").await?;
-    output.start_step(0)?;
-    let large = vec![Record::new(vec![b'x'; 900_000]); 12];
-    expect_error(output.write(large).await, ErrorKind::Invalid, "into smaller writes")?;
-    write(&mut output, 0..1, 1, &[]).await?;
-    ensure!(committed(&ottla, TOPIC).await?.len() == 1);
-    scratch.done();
-    Ok(())
 }

@@ -1,43 +1,17 @@
 //! Queues for HTTP workers.
 
 use anyhow::{Result, ensure};
-use ottla_tests::api_client::{ApiClient, ApiReply};
-use ottla_tests::{Scratch, share, topic};
-use serde_json::{Value, json};
+use ottla_service::ResourceKind;
+use serde_json::json;
 
-use super::{column, create_instance, kafka, numbers, produce_numbers, start, subscribe};
-
-pub async fn fetch(
-    rest: &ApiClient,
-    group: &str,
-    topic: &str,
-    count: u32,
-    timeout: u32,
-) -> Result<Value> {
-    let body =
-        json!({"topics": [topic], "max_records": count, "timeout": timeout, "format": "json"});
-    Ok(rest.post(&format!("/queues/{group}/fetch"), &body).await?.json(200)?["records"].clone())
-}
-
-pub async fn acknowledge(
-    rest: &ApiClient,
-    group: &str,
-    verdicts: &[(&Value, &str)],
-) -> Result<ApiReply> {
-    let verdicts: Vec<_> = verdicts
-        .iter()
-        .map(|(record, kind)| json!({"receipt": record["receipt"], "type": kind}))
-        .collect();
-    rest.post(&format!("/queues/{group}/acknowledge"), &json!({"acknowledgements": verdicts})).await
-}
+use super::{
+    acknowledge, column, create_instance, fetch, numbers, produce_numbers, start, subscribe,
+};
 
 #[tokio::test]
 async fn each_record_of_a_queue_has_its_own_fate() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("rest-queues")?;
-    let server = start(&scratch).await?;
-    let rest = server.rest();
-    topic::create(&server.bootstrap(), "jobs", 1).await?;
+    let (broker, rest) = start().await?;
+    broker.create_topic("jobs", 1, &[]).await?;
     // The first fetch creates the group, at the end of the topic.
     produce_numbers(&rest, "jobs", 0..1, 1).await?;
     ensure!(fetch(&rest, "work", "jobs", 10, 0).await? == json!([]));
@@ -71,16 +45,21 @@ async fn each_record_of_a_queue_has_its_own_fate() -> Result<()> {
     acknowledge(&rest, "other", &[(&first[0], "accept")]).await?.error(40904)?;
     acknowledge(&rest, "work", &[(&first[0], "accept")]).await?.json(200)?;
     ensure!(fetch(&rest, "work", "jobs", 10, 0).await? == json!([]));
+    Ok(())
+}
 
-    topic::create(&server.bootstrap(), "mixed", 1).await?;
-    kafka::write_transactions(&server, "mixed")?;
-    kafka::write(&kafka::producer(&server, &[])?, "mixed", &["no JSON"])?;
-    share::configure(
-        &server.bootstrap(),
-        "committed",
-        &[("share.isolation.level", "read_committed")],
-    )
-    .await?;
+#[tokio::test]
+async fn a_queue_passes_aborted_records_and_delivers_an_unreadable_one_as_an_error() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("mixed", 1, &[]).await?;
+    broker.write_transactions("mixed").await?;
+    broker.write("mixed", &["no JSON"]).await?;
+    broker
+        .configure(ResourceKind::GROUP, "committed", "share.auto.offset.reset", "earliest")
+        .await?;
+    broker
+        .configure(ResourceKind::GROUP, "committed", "share.isolation.level", "read_committed")
+        .await?;
     let mut records = Vec::new();
     for _ in 0..3 {
         records.push(fetch(&rest, "committed", "mixed", 1, 60_000).await?[0].clone());
@@ -88,10 +67,15 @@ async fn each_record_of_a_queue_has_its_own_fate() -> Result<()> {
     ensure!(records[2]["error"].is_string(), "{records:?}");
     acknowledge(&rest, "committed", &[(&records[2], "reject")]).await?.json(200)?;
     ensure!(column(&records.into(), "offset") == json!([0, 5, 7]));
+    Ok(())
+}
 
+#[tokio::test]
+async fn a_fetch_needs_a_share_group_and_a_topic() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("jobs", 1, &[]).await?;
     subscribe(&rest, &create_instance(&rest, "plain", "a", json!({})).await?, "jobs").await?;
     rest.post("/queues/plain/fetch", &json!({"topics": ["jobs"]})).await?.error(40903)?;
     rest.post("/queues/work/fetch", &json!({"topics": ["missing"]})).await?.error(40401)?;
-    scratch.done();
     Ok(())
 }

@@ -1,12 +1,13 @@
 //! The formats with schemas, in both directions.
 
 use anyhow::{Context, Result, ensure};
-use ottla_tests::ottla::Ottla;
-use ottla_tests::{Scratch, topic};
-use rdkafka::Message;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ottla_registry::Registry;
+use ottla_route_kit::api_client::ApiClient;
 use serde_json::{Value, json};
 
-use super::{column, create_instance, kafka, media_type, poll, produce, start, subscribe};
+use super::{column, create_instance, media_type, poll, produce, start, subscribe};
 
 const AVRO: &str =
     r#"{"type":"record","name":"shop.Order","fields":[{"name":"note","type":["null","string"]}]}"#;
@@ -16,17 +17,14 @@ const JSON_SCHEMA: &str =
 
 #[tokio::test]
 async fn records_are_encoded_and_decoded_by_their_schemas() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("rest-schemas")?;
-    let server = start(&scratch).await?;
-    let rest = server.rest();
+    let (broker, rest) = start().await?;
     let cases = [
         ("avro", AVRO, json!({"note": {"string": "a"}}), &b"\0\0\0\0\x01\x02\x02a"[..]),
         ("protobuf", PROTOBUF, json!({"note": "a"}), b"\0\0\0\0\x02\0\x0a\x01a"),
         ("jsonschema", JSON_SCHEMA, json!({"note": "a"}), b"\0\0\0\0\x03{\"note\":\"a\"}"),
     ];
     for (format, schema, value, bytes) in cases {
-        topic::create(&server.bootstrap(), format, 1).await?;
+        broker.create_topic(format, 1, &[]).await?;
         let records = json!([{"value": value}, {"value": {"note": [7]}}, {"value": null}]);
         produce(&rest, format, format, &json!({"records": records})).await?.error(42202)?;
         let stored =
@@ -37,7 +35,8 @@ async fn records_are_encoded_and_decoded_by_their_schemas() -> Result<()> {
         let by_id =
             json!({"value_schema_id": stored["value_schema_id"], "records": [{"value": value}]});
         produce(&rest, format, format, &by_id).await?.json(200)?;
-        ensure!(kafka::read(&server, format, 1, 1)?[0].payload() == Some(bytes), "{format}");
+        let raw = rest.get(&format!("/topics/{format}/partitions/0/records?format=binary")).await?;
+        ensure!(raw.json(200)?["records"][0]["value"] == STANDARD.encode(bytes), "{format}");
 
         let instance = create_instance(&rest, format, "reader", json!({"format": format})).await?;
         subscribe(&rest, &instance, format).await?;
@@ -60,14 +59,11 @@ async fn records_are_encoded_and_decoded_by_their_schemas() -> Result<()> {
         foreign["records"][0]["error"].as_str().is_some_and(|error| error.contains("PROTOBUF")),
         "{foreign}"
     );
-    a_stream_names_schemas_in_every_way(&server).await?;
-    validation_refuses_one_record(&server).await?;
-    scratch.done();
+    a_stream_names_schemas_in_every_way(&rest).await?;
     Ok(())
 }
 
-async fn a_stream_names_schemas_in_every_way(server: &Ottla) -> Result<()> {
-    let rest = server.rest();
+async fn a_stream_names_schemas_in_every_way(rest: &ApiClient) -> Result<()> {
     let clusters = rest.get("/v3/clusters").await?.json(200)?;
     let cluster = clusters["data"][0]["cluster_id"].as_str().context("no id")?;
     let order = json!({"note": null});
@@ -118,20 +114,22 @@ async fn a_stream_names_schemas_in_every_way(server: &Ottla) -> Result<()> {
     Ok(())
 }
 
-async fn validation_refuses_one_record(server: &Ottla) -> Result<()> {
-    topic::create_with(&server.bootstrap(), "checked", 1, &[("ottla.schema.validation", "full")])
-        .await?;
-    server
-        .registry()
+#[tokio::test]
+async fn validation_refuses_one_record() -> Result<()> {
+    let (broker, rest) = start().await?;
+    let registry = Registry::new(broker.service());
+    let _validator = ottla_registry::install_validator(&registry);
+    broker.create_topic("checked", 1, &[("ottla.schema.validation", "full")]).await?;
+    broker
+        .serve(ottla_registry::http_api(registry))
         .post("/subjects/checked-value/versions", &json!({"schema": AVRO}))
         .await?
         .json(200)?;
     // Schema 1 with a null, with a branch that it lacks, and no schema at all.
     let values = ["AAAAAAEA", "AAAAAAEI", "AAAAAAEA", "YQ==", "AAAAAAEA"];
     let records: Vec<_> = values.iter().map(|value| json!({"value": value})).collect();
-    let stored = produce(&server.rest(), "binary", "checked", &json!({"records": records}))
-        .await?
-        .json(200)?;
+    let stored =
+        produce(&rest, "binary", "checked", &json!({"records": records})).await?.json(200)?;
     ensure!(column(&stored["offsets"], "offset") == json!([0, null, 1, null, 2]), "{stored}");
     Ok(())
 }

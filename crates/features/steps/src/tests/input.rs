@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use ottla::{Fault, ProducerOptions, StepEvent, StepReader};
+use ottla_library::{Fault, ProducerOptions};
 use tokio::time::timeout;
 
 use super::*;
+use crate::{StepEvent, StepReader};
 
 /// A wait for something that must not happen.
 const BRIEFLY: Duration = Duration::from_millis(200);
@@ -32,7 +33,6 @@ async fn expect_signals(reader: &mut StepReader, signals: &[StepEvent]) -> Resul
 
 #[tokio::test]
 async fn the_open_step_is_fed_until_its_commit_and_then_ends_and_becomes_durable() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config()).await?;
     let mut reader = input.reader(0);
@@ -56,7 +56,6 @@ async fn the_open_step_is_fed_until_its_commit_and_then_ends_and_becomes_durable
 
 #[tokio::test]
 async fn a_step_of_several_topics_with_aborted_transactions_keeps_its_order() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(3).await?;
     ottla.create_topic("other", 2, &[]).await?;
     let input = factory.input(NAME, StepInputConfig::new([TOPIC, "other"])).await?;
@@ -100,7 +99,6 @@ async fn a_step_of_several_topics_with_aborted_transactions_keeps_its_order() ->
 
 #[tokio::test]
 async fn an_open_transaction_belongs_to_a_later_step() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config()).await?;
     let mut producer = ottla.producer_with(ProducerOptions::transactional("writer")).await?;
@@ -116,7 +114,6 @@ async fn an_open_transaction_belongs_to_a_later_step() -> Result<()> {
 
 #[tokio::test]
 async fn a_full_step_waits_for_its_commit_and_the_next_continues_within_the_batch() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     send(&ottla, numbered(0..8)).await?;
     let input = factory.input(NAME, config().records_max(3)).await?;
@@ -142,7 +139,6 @@ async fn a_full_step_waits_for_its_commit_and_the_next_continues_within_the_batc
 
 #[tokio::test]
 async fn expired_steps_and_those_beyond_the_open_one_are_errors() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config().first_step(10)).await?;
     for number in 0..3 {
@@ -173,7 +169,6 @@ async fn expired_steps_and_those_beyond_the_open_one_are_errors() -> Result<()> 
 
 #[tokio::test]
 async fn a_commit_that_loses_its_response_or_is_cancelled_records_the_step_once() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config()).await?;
     let faults = [Fault::drop_response(), Fault::drop_request(), Fault::drop_response().always()];
@@ -194,7 +189,6 @@ async fn a_commit_that_loses_its_response_or_is_cancelled_records_the_step_once(
 #[tokio::test]
 #[ignore = "make test-long"]
 async fn steps_that_never_expire_meet_a_bound_before_anything_is_fed() -> Result<()> {
-    ottla_tests::isolate!(Light);
     const BOUND: u64 = 10_000;
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config()).await?;

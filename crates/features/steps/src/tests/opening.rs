@@ -1,22 +1,7 @@
 //! Changed configs, fencing and deletion.
 
-use anyhow::Context;
-use kafka_protocol::messages::CreatePartitionsRequest;
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use ottla::{StepEvent, StepOutputConfig};
-use ottla_tests::raw::{RawClient, topic_name};
-
 use super::*;
-
-async fn grow(ottla: &Ottla, count: i32) -> Result<()> {
-    let topic = CreatePartitionsTopic::default().with_name(topic_name(TOPIC)).with_count(count);
-    let request =
-        CreatePartitionsRequest::default().with_topics(vec![topic.with_assignments(None)]);
-    let mut client = RawClient::connect(ottla.bootstrap_servers().context("no port")?).await?;
-    let response = client.call(3, &request.with_timeout_ms(30_000)).await?;
-    ensure!(response.results[0].error_code == 0, "{response:?}");
-    Ok(())
-}
+use crate::{StepEvent, StepOutputConfig};
 
 fn expect_change(changes: &[String], part: &str) -> Result<()> {
     ensure!(matches!(changes, [change] if change.contains(part)), "{changes:?}");
@@ -24,38 +9,7 @@ fn expect_change(changes: &[String], part: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn more_partitions_are_compatible() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let (ottla, factory) = start(1).await?;
-    send(&ottla, numbered(0..1)).await?;
-    let config = config().start(Start::Latest);
-    let input = factory.input(NAME, config.clone()).await?;
-    factory.output("output", StepOutputConfig::new(TOPIC)).await?;
-    send(&ottla, numbered(1..2)).await?;
-    ensure!(input.changes().is_empty() && numbers(&next_step(&input).await?) == [1]);
-
-    grow(&ottla, 2).await?;
-    send(&ottla, vec![Record::new("2").with_partition(1)]).await?;
-    let input = factory.input(NAME, config).await?;
-    expect_change(input.changes(), "has 2 partitions instead of 1")?;
-    let output = factory.output("output", StepOutputConfig::new(TOPIC)).await?;
-    expect_change(output.changes(), "has 2 partitions instead of 1")?;
-    ensure!(numbers(&replay(&input, 0).await?) == [1] && numbers(&next_step(&input).await?) == [2]);
-
-    // An open input finds a new partition by itself.
-    grow(&ottla, 3).await?;
-    send(&ottla, vec![Record::new("3").with_partition(2)]).await?;
-    let event = within("the new partition", SOON, input.reader(2).next_event()).await??;
-    ensure!(matches!(event, Some(StepEvent::Records(records)) if numbers(&records) == [3]));
-    input.commit(2).await?;
-    input.expire(3).await?;
-    ensure!(next_step(&factory.input(NAME, super::config()).await?).await?.is_empty());
-    Ok(ottla.close().await?)
-}
-
-#[tokio::test]
 async fn a_topic_can_be_added_and_can_be_removed_once_its_steps_have_expired() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     ottla.producer().await?.send("other", numbered(7..8)).await?;
     factory.input(NAME, config()).await?.commit(0).await?;
@@ -73,7 +27,6 @@ async fn a_topic_can_be_added_and_can_be_removed_once_its_steps_have_expired() -
 
 #[tokio::test]
 async fn a_recreated_topic_is_an_error_and_not_compatible() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let input = factory.input(NAME, config()).await?;
     let mut output = factory.output("output", StepOutputConfig::new(TOPIC)).await?;
@@ -102,7 +55,6 @@ async fn a_recreated_topic_is_an_error_and_not_compatible() -> Result<()> {
 
 #[tokio::test]
 async fn a_bad_name_or_config_is_refused_with_its_reason() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     ottla.create_topic("other", 1, &[]).await?;
     factory.output("output", StepOutputConfig::new(TOPIC)).await?;
@@ -127,7 +79,6 @@ async fn a_bad_name_or_config_is_refused_with_its_reason() -> Result<()> {
 
 #[tokio::test]
 async fn a_second_endpoint_of_a_name_fences_the_first_and_so_does_a_deletion() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     let mut outputs = Vec::new();
     let mut inputs = Vec::new();
@@ -166,7 +117,6 @@ async fn a_second_endpoint_of_a_name_fences_the_first_and_so_does_a_deletion() -
 
 #[tokio::test]
 async fn a_waiting_read_ends_after_a_fence_or_a_deletion() -> Result<()> {
-    ottla_tests::isolate!(Light);
     let (ottla, factory) = start(1).await?;
     send(&ottla, numbered(0..1)).await?;
     let mut feeding = factory.input(NAME, config()).await?.reader(0);
