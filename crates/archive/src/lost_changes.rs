@@ -116,6 +116,7 @@ impl LostChange {
             | Kind::ConfirmCondemned
             | Kind::ForgetObjects
             | Kind::ReportJob
+            | Kind::MarkArrivals
             | Kind::RecordCatchUp => &[],
         }
     }

@@ -153,6 +153,9 @@ pub const BLOCK_PARTS_FROM: FeatureLevel = FeatureLevel(16);
 /// From this level on, index objects take the place of merges that would only save memory.
 pub const INDEX_OBJECTS_FROM: FeatureLevel = FeatureLevel(16);
 
+/// From this level on, the bound of a hold counts from the arrival of a record, whatever its timestamp.
+pub const ARRIVAL_MARKS_FROM: FeatureLevel = FeatureLevel(16);
+
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.
 pub fn of_version(levels: &[FeatureLevel], version: u8) -> Option<FeatureLevel> {

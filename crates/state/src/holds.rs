@@ -6,8 +6,8 @@
 //! | a [`RecordHold`] without an end, such as a table's or a transactional id's | records from its offsets on, also from key compaction | the same |
 //! | a [`RecordHold`] with an end | the same | that time |
 //!
-//! The bound counts from the timestamps of the records. A compacted topic often has old ones, so its bound counts from the
-//! last change of a transactional id too.
+//! The bound counts from the [arrival](crate::arrivals) of a record; below feature level 16, from its timestamp. Against key
+//! compaction it also counts from the last change of a transactional id.
 //!
 //! The hold of a transactional id on another namespace's topic applies only while its own namespace has an alias of it.
 //!

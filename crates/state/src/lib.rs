@@ -19,7 +19,7 @@
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
-//! | [`retention`], `holds`, `cuts`, [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, `transactions`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
+//! | [`retention`], `holds`, [`arrivals`], `cuts`, [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, `transactions`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
 //! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security; transactional ids |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts, the places of inline extents |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
@@ -47,6 +47,7 @@
 
 mod absent_brokers;
 pub mod ages;
+pub mod arrivals;
 mod assertions;
 pub mod change_tracker;
 pub mod changed_records;

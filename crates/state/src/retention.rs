@@ -10,8 +10,8 @@
 //! Records without a timestamp have no age. They go together with later records that are too old, or by
 //! `retention.bytes`.
 //!
-//! **Holds.** Records stay for their holders (`holds`), by default while they are not older than
-//! `ottla.retention.hold.max.ms` on top of their retention.
+//! **Holds.** Records stay for their holders (`holds`), by default until they are older than
+//! `ottla.retention.hold.max.ms` on top of their retention, and have also [arrived](crate::arrivals) that bound ago.
 //!
 //! **Lost objects.** Records whose object is gone from the store expire by the sweep's decision, where a
 //! partition begins with them.
@@ -208,7 +208,11 @@ impl State {
         };
         let time_ms = retention.time_ms.unwrap_or(0).saturating_add(retention.hold_max_ms);
         let longest = Retention { time_ms: Some(time_ms), bytes: None, ..retention };
-        let (held_until, _) = expired_until(longest, Offset(i64::MAX));
+        let held_until = match self.waited_until(id, retention.hold_max_ms, clocks) {
+            // Timestamps play no part in a retention by size alone.
+            Some(waited_until) if retention.time_ms.is_none() => waited_until,
+            waited_until => expired_until(longest, waited_until.unwrap_or(Offset(i64::MAX))).0,
+        };
         // Held extents are not visited: there can be very many, in every look.
         expired_until(retention, held_from.max(held_until))
     }

@@ -142,6 +142,9 @@ pub const FORGOTTEN_NONCES_MAX: usize = 1_024;
 /// this many last longer: see `merge::task` in `ottla-storage`.
 pub const LEASE_NONCES_MAX: usize = 64;
 
+/// The arrival marks that a partition keeps. A further one replaces the oldest.
+pub const ARRIVAL_MARKS_MAX: usize = 12;
+
 /// The key compactions whose time a partition remembers for their tombstones. With more of them within
 /// `delete.retention.ms`, a tombstone can stay about a quarter longer.
 pub const WAITING_CLEANINGS_MAX: usize = 8;

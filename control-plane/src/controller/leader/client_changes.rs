@@ -56,6 +56,7 @@ fn is_client_change(entry: &Entry) -> bool {
         command.body,
         CommandBody::Tick
             | CommandBody::RecordCatchUp { .. }
+            | CommandBody::MarkArrivals(_)
             | CommandBody::RegisterBroker(_)
             | CommandBody::DrainBroker(_)
             | CommandBody::FenceBroker(_)

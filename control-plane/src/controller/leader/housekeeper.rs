@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join3, join5};
+use futures_util::future::{join3, join5};
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
@@ -68,7 +68,7 @@ impl Housekeeper {
         tokio::select! {
             biased;
             _ = ended.wait_for(Option::is_some) => {}
-            _ = join(work, timeouts) => {}
+            _ = join3(work, timeouts, self.mark_arrivals()) => {}
         }
         self.pressure.end();
     }
@@ -215,6 +215,22 @@ impl Housekeeper {
         }
         let trimmed = self.proposer.propose(CommandBody::TrimPartitions(found.trims)).await;
         found.is_full && trimmed.is_ok()
+    }
+
+    /// Marks the arrival of held records: those of the next partitions in each step.
+    async fn mark_arrivals(&self) {
+        let mut steps = step_timer();
+        let mut from = None;
+        loop {
+            steps.tick().await;
+            let clocks = self.clocks();
+            let due = self.machine.state().arrivals_to_mark(&clocks, from, RETENTION_PARTITIONS);
+            from = due.next;
+            if !due.partitions.is_empty() {
+                // After a failure, the next look at these partitions finds them again.
+                drop(self.proposer.propose(CommandBody::MarkArrivals(due.partitions)).await);
+            }
+        }
     }
 
     /// Proposes the command that `expired` returns for a time, until there is none. Entries that expire meanwhile

@@ -331,6 +331,10 @@ commands! {
         /// A list whose indexed extent is gone is ignored.
         lists: Vec<OpenedList>,
     }) as open_index -> MergeFinished, levels [16];
+
+    /// Notes that all present records of these partitions have arrived by now. A repetition without new records changes
+    /// nothing.
+    63 MarkArrivals(partitions: Vec<PartitionId>) as mark_arrivals -> Done, levels [16];
 }
 
 wire_replies! {

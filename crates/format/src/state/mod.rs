@@ -27,6 +27,7 @@
 //! record per extent. The state digest covers single entries, in the same encoding, each in its own
 //! version.
 
+mod arrivals;
 mod broker;
 mod chunk;
 mod compaction;
@@ -63,6 +64,7 @@ use ottla_model::{
 use crate::codec::{ByteReader, DecodeError, Result};
 use crate::command::{EntityConfigs, GroupFence, ObjectOutcome, SecurityEntry};
 pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
+pub use arrivals::{ArrivalMark, ArrivalsEntry};
 pub use broker::{BrokerEntry, BrokerStatus, InlineFlushEntry, ReplacedProcess};
 pub use chunk::CHUNK_LENGTH;
 pub use compaction::CompactionEntry;
@@ -218,4 +220,6 @@ records! {
     37 Document(created: u64, position: u64) => DocumentEntry, "a document", levels [15];
     /// A live index object, by its number.
     38 IndexObject(object: u64) => IndexObjectEntry, "an index object", levels [16];
+    /// The arrival marks of a partition whose records were held.
+    39 Arrivals(partition: PartitionId) => ArrivalsEntry, "the arrival marks of a partition", levels [16];
 }

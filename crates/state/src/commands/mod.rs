@@ -13,7 +13,7 @@
 //! | `groups` | take a group, commit its offsets, store its metadata; delete and expire groups |
 //! | `jobs` | grant and release the lease of a background job; change stored jobs and their progress |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
-//! | `partitions` | trim partitions, merge their extents, move inline ones |
+//! | `partitions` | trim partitions, merge their extents, move inline ones, mark arrivals |
 //! | `indexes` | commit and open index objects |
 //! | `mirrors` | append copied records, copy offsets of groups; switch and reverse mirrored topics |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |

@@ -22,7 +22,7 @@ use ottla_format::command::{
     CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome, MergedExtent, PartitionTrim,
     TrimRefusal,
 };
-use ottla_format::state::{ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus};
+use ottla_format::state::{ArrivalMark, ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus};
 use ottla_model::{JobId, ObjectId, ObjectName, ObjectOrigin, Offset};
 
 use crate::State;
@@ -73,6 +73,14 @@ impl State {
         _: &mut ViewChanges,
     ) -> Result<MergeOutcome, Fenced> {
         self.replace_extents(commit.job, &commit.output)
+    }
+
+    pub(super) fn mark_arrivals(&mut self, partitions: &[PartitionId], _: &mut ViewChanges) {
+        for &id in partitions {
+            let Some(partition) = self.topics.partition(id) else { continue };
+            let mark = ArrivalMark { end: partition.next_offset, at: self.time() };
+            self.arrivals.add(id, mark, partition.log_start, &mut self.tracker);
+        }
     }
 
     /// Records the key compactions whose outputs are all in place. After a partial one, a tombstone could expire

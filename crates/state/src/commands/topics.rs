@@ -184,6 +184,7 @@ impl State {
         self.add_tombstones(removals);
         let released = self.topics.delete(topic, &mut self.tracker)?;
         self.compactions.topic_deleted(topic, &mut self.tracker);
+        self.arrivals.topic_deleted(topic, &mut self.tracker);
         self.deliveries.topic_deleted(topic, &mut self.tracker);
         self.producer_ids.topic_deleted(&mut self.tracker);
         self.remove_aliases_of(topic, changes);

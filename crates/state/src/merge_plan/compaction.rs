@@ -138,9 +138,14 @@ impl<'a> CompactionSurvey<'a> {
         let holds = state.holds_of(topic, self.clocks);
         let firm_start = holds.firm_uncompacted_start(id);
         let hold_max_ms = number(&topic.info().configs, HOLD_MAX);
+        let waited_until = state.waited_until(id, hold_max_ms, self.clocks);
+        let has_waited = |extent: &ExtentEntry| match waited_until {
+            Some(until) => extent.last_offset() < until,
+            None => self.has_age(extent, hold_max_ms),
+        };
         let first_held = holds.uncompacted_start(id).and_then(|start| {
             let mut held = partition.extents().from_offset(start);
-            Some(held.find(|extent| !self.has_age(extent, hold_max_ms))?.base_offset.max(start))
+            Some(held.find(|extent| !has_waited(extent))?.base_offset.max(start))
         });
         let expired_until = state.tombstones_expired_until(id, settings, self.clocks);
         let expired_until = expired_until.min(first_held.unwrap_or(tail)).min(tail).min(firm_start);
@@ -154,7 +159,7 @@ impl<'a> CompactionSurvey<'a> {
                 |object| object >= request.before && self.planner.object(object).level == 0;
             let is_old = self.has_age(extent, settings.compaction.lag_min_ms)
                 && !extent.object().is_some_and(is_young);
-            let is_held = extent.last_offset() >= held_from && !self.has_age(extent, hold_max_ms);
+            let is_held = extent.last_offset() >= held_from && !has_waited(extent);
             is_free(extent) && is_old && !is_held && extent.last_offset() < end
         };
         let mut cleanable: Vec<&ExtentEntry> = dirty().take_while(is_cleanable).collect();

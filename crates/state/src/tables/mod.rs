@@ -4,6 +4,7 @@
 //! `ChangeTracker`. It knows no other table and no command. Loads, snapshots, the checkpoint and the
 //! digest reach it through the trait `Table`.
 
+pub mod arrivals;
 pub mod brokers;
 pub mod compactions;
 mod copied_extents;
@@ -153,4 +154,6 @@ tables! {
     jobs: jobs::JobEntries,
     /// The values of crates above the service layer.
     documents: documents::DocumentTable,
+    /// The times by which held records had arrived.
+    arrivals: arrivals::ArrivalTable,
 }

@@ -162,6 +162,123 @@ fn old_records_stay_uncompacted_for_the_bound_after_the_last_change_of_their_hol
     }
 }
 
+/// A cluster with arrival marks, whose topic has just got four extents of ten records with this timestamp.
+fn replayed(configs: &[(&str, &str)], timestamp: impl Fn(i64) -> i64) -> Leader {
+    let mut leader = Leader::new(16, configs);
+    leader.extents_max = 100;
+    pass(&mut leader, 1_000);
+    set(&mut leader, "holder", bounded(10));
+    let max_timestamp = TimestampMs(timestamp(leader.fixture.time));
+    (0..4).for_each(|_| arrive(&mut leader, max_timestamp));
+    leader
+}
+
+fn arrive(leader: &mut Leader, max_timestamp: TimestampMs) {
+    let records = CommitBatch { max_timestamp, length: 1_000, ..batch(partition(5, 0), 10, None) };
+    leader.fixture.commit_unchecked(vec![records]);
+}
+
+/// Does what the leader does in a step. Returns whether it has proposed a mark.
+fn mark(leader: &mut Leader) -> bool {
+    let due = leader.fixture.state.arrivals_to_mark(&Default::default(), None, usize::MAX);
+    let is_due = !due.partitions.is_empty();
+    if is_due {
+        leader.fixture.apply(CommandBody::MarkArrivals(due.partitions));
+    }
+    is_due
+}
+
+/// Timestamps of a month ago, none, and ones a year ahead.
+const TIMESTAMPS: [fn(i64) -> i64; 3] =
+    [|now| now - 720 * HOUR_MS, |_| TimestampMs::NONE.0, |now| now + 8_760 * HOUR_MS];
+
+#[test]
+fn the_bound_of_a_hold_counts_from_the_arrival_whatever_the_timestamps() {
+    for (hours, expected) in [(3, 10), (4, 40)] {
+        let waiting = |cleanup, timestamp| {
+            let mut leader = replayed(&[cleanup, ("retention.ms", "-1"), FOUR_HOURS], timestamp);
+            assert!(mark(&mut leader));
+            pass(&mut leader, hours);
+            leader
+        };
+        for timestamp in TIMESTAMPS {
+            assert_eq!(trimmed_until(&waiting(("retention.bytes", "0"), timestamp)), expected);
+            assert_eq!(compacted_until(&mut waiting(COMPACTION, timestamp)), expected);
+        }
+        let mut leader = replayed(&[RETENTION, FOUR_HOURS], TIMESTAMPS[0]);
+        assert_eq!(trimmed_until(&leader), 10, "records without a mark have just arrived");
+        mark(&mut leader);
+        pass(&mut leader, hours);
+        assert_eq!(trimmed_until(&leader), expected);
+    }
+}
+
+#[test]
+fn steady_old_records_wait_for_the_bound_and_at_most_an_eighth_longer() {
+    let mut leader = replayed(&[RETENTION, (HOLD_MAX, "57600000")], TIMESTAMPS[0]);
+    let mut marks = usize::from(mark(&mut leader));
+    for hour in 1..=60 {
+        pass(&mut leader, 1);
+        arrive(&mut leader, TimestampMs(1));
+        marks += usize::from(mark(&mut leader));
+        let arrived_by = |hour: i64| if hour < 0 { 10 } else { 40 + 10 * hour };
+        let allowed = arrived_by(hour - 18)..=arrived_by(hour - 16);
+        assert!(allowed.contains(&trimmed_until(&leader)), "in hour {hour}");
+    }
+    assert_eq!(marks, 31);
+}
+
+#[test]
+fn only_new_held_records_need_a_mark_and_the_marks_go_with_their_topic() {
+    let mut leader = replayed(&[RETENTION, FOUR_HOURS], TIMESTAMPS[0]);
+    assert!(mark(&mut leader));
+    pass(&mut leader, 1);
+    assert!(!mark(&mut leader), "no record is new");
+    let marked = leader.fixture.state.arrivals.marks(partition(5, 0)).to_vec();
+    leader.fixture.apply(CommandBody::MarkArrivals(vec![partition(5, 0), partition(9, 9)]));
+    assert_eq!(leader.fixture.state.arrivals.marks(partition(5, 0)), marked);
+
+    arrive(&mut leader, TimestampMs(1));
+    for (hold, is_due) in [(None, false), (bounded(50), false), (bounded(49), true)] {
+        set(&mut leader, "holder", hold);
+        assert_eq!(mark(&mut leader), is_due);
+    }
+    leader.fixture.apply(CommandBody::DeleteTopic(TOPIC));
+    assert_eq!(leader.fixture.state.arrivals.marks(partition(5, 0)), []);
+}
+
+#[test]
+fn a_look_for_marks_continues_where_it_ended() {
+    let leader = replayed(&[RETENTION, FOUR_HOURS], TIMESTAMPS[0]);
+    let mut found = Vec::new();
+    let mut from = None;
+    for looks in 1.. {
+        let due = leader.fixture.state.arrivals_to_mark(&Default::default(), from, 1);
+        found.extend(due.partitions);
+        from = due.next;
+        if from.is_none() {
+            assert_eq!(looks, 3, "the topic without a holder takes one look");
+            break;
+        }
+    }
+    assert_eq!(found, [partition(5, 0)]);
+}
+
+/// More marks than a partition keeps, with a trim among them.
+pub(super) fn arrivals_log() -> Vec<Command> {
+    let mut leader = replayed(&[RETENTION, FOUR_HOURS], TIMESTAMPS[0]);
+    for hour in 0..20 {
+        pass(&mut leader, 1);
+        arrive(&mut leader, TimestampMs(1));
+        assert!(mark(&mut leader));
+        if hour == 15 {
+            let trims = leader.fixture.state.expired_records(None, usize::MAX).trims;
+            leader.fixture.apply(CommandBody::TrimPartitions(trims));
+        }
+    }
+    leader.fixture.log
+}
+
 #[test]
 fn the_hold_of_another_namespace_applies_only_while_that_has_an_alias() {
     let secure = |leader: &mut Leader, change| {

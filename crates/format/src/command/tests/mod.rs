@@ -106,6 +106,10 @@ fn samples() -> Vec<Command> {
         )])]),
         following_samples(),
         index_samples(),
+        timed(vec![CommandBody::MarkArrivals(vec![PartitionId {
+            topic: TopicId(0xa),
+            index: PartitionIndex(3),
+        }])]),
     ]
     .concat()
 }

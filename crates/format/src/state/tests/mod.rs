@@ -354,6 +354,9 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(share::samples());
     samples.extend(share::window_samples());
     samples.extend(index_samples());
+    let marks = [(7, 1_700_000_000_000), (300, 1_700_000_060_000)]
+        .map(|(end, at)| ArrivalMark { end: Offset(end), at: TimestampMs(at) });
+    samples.push(StateRecord::Arrivals(partition, ArrivalsEntry { marks: marks.into() }));
     samples.push(job_sample());
     samples.push(document_sample());
     let long = vec![extent(7), inline(8, EXTENT_INLINE_BYTES_MAX + 1)];

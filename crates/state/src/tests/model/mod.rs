@@ -255,6 +255,7 @@ impl Model {
             | CommandBody::FinishMerge(_)
             | CommandBody::CommitIndex(_)
             | CommandBody::OpenIndex(_)
+            | CommandBody::MarkArrivals(_)
             | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
             }
