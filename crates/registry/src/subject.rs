@@ -85,6 +85,19 @@ impl SubjectName {
         matches!(self.name.rsplit_once('-'), Some((_, "key" | "value")))
     }
 
+    /// The topic of a subject `<topic>-key` or `<topic>-value` in the default context.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        let name = Some(self.name()).filter(|_| self.context.is_empty())?;
+        let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"))?;
+        (!topic.is_empty() && !topic.starts_with('@')).then_some(topic)
+    }
+
+    /// The same subject of another name of its [topic](Self::topic).
+    pub(crate) fn with_topic(&self, topic: &str) -> Self {
+        let own = self.topic().expect("it is the subject of a topic");
+        Self::stored("", &[topic, &self.name[own.len()..]].concat())
+    }
+
     /// The record name in a subject `<topic>-<record name>` of the default context.
     pub(crate) fn record_name_in(&self, topic: &str) -> Option<&str> {
         let name = self.name.strip_prefix(topic)?.strip_prefix('-')?;

@@ -30,7 +30,7 @@ pub enum SchemaDeletion {
 
 impl RegistryCall<'_> {
     /// Deletes one version of a subject or all, and returns their numbers. Needs DELETE on the subject. An alias
-    /// is followed only by a subject without versions.
+    /// is followed only by a subject without versions, and an alias of its topic never.
     pub async fn delete(
         &self,
         subject: &SubjectName,
@@ -39,7 +39,7 @@ impl RegistryCall<'_> {
     ) -> RegistryResult<Vec<i32>> {
         // A list shows the subject's own versions, so the caller means those.
         let subject = match self.begin().versions(subject).await?.is_empty() {
-            true => self.unaliased(subject).await?,
+            true => self.configured_alias(subject).await?,
             false => subject.clone(),
         };
         self.require(AclOperation::Delete, &subject)?;

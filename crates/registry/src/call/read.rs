@@ -180,8 +180,27 @@ impl RegistryCall<'_> {
         Ok(namesakes.filter(|namesake| self.may_read(namesake)).collect())
     }
 
-    /// The subject that an alias names, or the subject itself. An alias of an alias is not followed.
+    /// The subject that a request means: the one that its config `alias` names, or that of its topic's own name.
+    ///
+    /// A subject of a topic's alias that has versions of its own stays a subject of its own.
     pub(crate) async fn unaliased(&self, subject: &SubjectName) -> RegistryResult<SubjectName> {
+        let configured = self.configured_alias(subject).await?;
+        let topic = subject.topic().filter(|_| configured == *subject);
+        let names = topic.and_then(|topic| self.service().names_of_topic(self.caller, topic));
+        let Some(own) = names.map(|names| subject.with_topic(names.own.as_str())) else {
+            return Ok(configured);
+        };
+        if own == *subject || !self.begin().versions(subject).await?.is_empty() {
+            return Ok(configured);
+        }
+        self.configured_alias(&own).await
+    }
+
+    /// The subject that the config `alias` names, or the subject itself. An alias of an alias is not followed.
+    pub(super) async fn configured_alias(
+        &self,
+        subject: &SubjectName,
+    ) -> RegistryResult<SubjectName> {
         let alias = self.begin().settings(subject).await?.config.alias;
         match alias.filter(|alias| !alias.is_empty()) {
             Some(alias) => subject.parse_relative(&alias),

@@ -2,6 +2,7 @@
 //!
 //! A subject is the topic resource `@subject:NAME`, a name that no topic can have. So Kafka's tools manage these ACLs.
 //! The subjects `T-key` and `T-value` also follow the ACLs of the topic `T`, and a DENY on either resource wins. The
+//! rights to read and to register also follow from any alias of `T`, unless the subject's own resource denies them. The
 //! settings of a context need a right on the cluster, which is the caller's namespace.
 
 use ottla_authorizer::{AccessDecision, AuditEntry};
@@ -15,22 +16,40 @@ fn resource_of(subject: &SubjectName) -> String {
     format!("@subject:{subject}")
 }
 
-fn topic_of(subject: &SubjectName) -> Option<&str> {
-    let name = Some(subject.name()).filter(|_| subject.context().is_empty())?;
-    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"))?;
-    (!topic.is_empty() && !topic.starts_with('@')).then_some(topic)
-}
-
 impl RegistryCall<'_> {
     /// The resource whose ACLs refuse an operation, if any do. Nothing is audited.
     fn refusing_resource(&self, operation: AclOperation, subject: &SubjectName) -> Option<String> {
         if self.is_granted || self.service().security().authorizer.is_none() {
             return None;
         }
+        let refusing = self.refusing_resource_of_name(operation, subject)?;
+        (!self.is_allowed_by_alias(operation, subject)).then_some(refusing)
+    }
+
+    /// Whether the caller has a right under another name of the subject's topic. DELETE on an alias does not reach its
+    /// topic, so it reaches no schemas either.
+    fn is_allowed_by_alias(&self, operation: AclOperation, subject: &SubjectName) -> bool {
+        let is_shared_right = matches!(operation, AclOperation::Describe | AclOperation::Write);
+        let Some(topic) = subject.topic().filter(|_| is_shared_right) else { return false };
+        let names = self.service().names_of_topic(self.caller, topic);
+        let Some(names) = names.filter(|names| names.own.as_str() == topic) else { return false };
+        let access = self.service().access(self.caller);
+        let own = access.decision(operation, ResourceType::Topic, &resource_of(subject));
+        let mut others = names.aliases.iter().map(|alias| subject.with_topic(alias.as_str()));
+        own != Some(AccessDecision::DeniedByAcl)
+            && others.any(|other| self.refusing_resource_of_name(operation, &other).is_none())
+    }
+
+    /// The refusing resource when only the subject's own name counts.
+    fn refusing_resource_of_name(
+        &self,
+        operation: AclOperation,
+        subject: &SubjectName,
+    ) -> Option<String> {
         let access = self.service().access(self.caller);
         let resource = resource_of(subject);
         let own = access.decision(operation, ResourceType::Topic, &resource)?;
-        let Some(topic) = topic_of(subject) else {
+        let Some(topic) = subject.topic() else {
             return (!own.is_allowed()).then_some(resource);
         };
         match (own, access.decision(operation, ResourceType::Topic, topic)?) {

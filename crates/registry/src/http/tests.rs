@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use ottla_route_kit::MemoryBroker;
 use ottla_route_kit::api_client::ApiClient;
+use ottla_service::NewAlias;
 use serde_json::{Value, json};
 
 use crate::{Registry, http_api};
@@ -252,4 +253,29 @@ async fn normalization_ignores_order() -> Result<()> {
     let request = json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"]});
     ensure!(register(registry, "PROTOBUF", &request).await?["version"] == 2);
     Ok(())
+}
+
+#[tokio::test]
+async fn the_subjects_of_a_topic_apply_under_its_aliases() -> Result<()> {
+    let (broker, registry) = &start().await?;
+    let total = |kind| record(json!([{"name": "total", "type": kind}]));
+    broker.create_topic("orders", 1, &[]).await?;
+    let first = register(registry, "orders-value", &total("long")).await?;
+    register(registry, "earlier-value", &total("boolean")).await?;
+    for name in ["sales", "earlier"] {
+        let alias = NewAlias { name, topic: "orders", topic_namespace: None };
+        Box::pin(broker.service().create_alias(&broker.caller(), alias)).await.unwrap();
+    }
+
+    refuse(registry, "sales-value", &total("string"), 409).await?;
+    ensure!(register(registry, "sales-value", &total("long")).await?["id"] == first["id"]);
+    register(registry, "sales-value", &total("double")).await?;
+    register(registry, "sales-key", &json!({"schema": "\"string\""})).await?;
+    for subject in ["orders-value", "sales-value"] {
+        expect(registry, &format!("/subjects/{subject}/versions"), json!([1, 2])).await?;
+    }
+    registry.delete("/subjects/sales-value").await?.error(40401)?;
+    // A subject that had versions before the alias keeps them.
+    expect(registry, "/subjects/earlier-value/versions", json!([1])).await?;
+    expect(registry, "/subjects", json!(["earlier-value", "orders-key", "orders-value"])).await
 }

@@ -49,6 +49,15 @@ pub struct DescribedAlias {
     pub is_read_only: bool,
 }
 
+/// The names of a topic in its own namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamesOfTopic {
+    /// The name with which it was created.
+    pub own: ClientName,
+    /// Its aliases, at least one.
+    pub aliases: Vec<ClientName>,
+}
+
 /// The configs of a topic under the name that is used. Another namespace sees only those that Kafka has too.
 pub(super) fn configs_under_name(
     topic: &ClientTopic,
@@ -148,6 +157,18 @@ impl Service {
         };
         self.confirm_deletions(vec![&mut deleted], None).await;
         deleted
+    }
+
+    /// All names of the topic that has this one, whatever the caller's rights. `None` unless the topic is of the caller's
+    /// namespace, and has an alias there.
+    pub fn names_of_topic(&self, caller: &Caller, name: &str) -> Option<NamesOfTopic> {
+        let resolver = self.resolver(caller).granted();
+        let tables = resolver.access.aliases()?;
+        let named = resolver.topic(AclOperation::Describe, TopicKey::Name(name)).ok()?;
+        let own = resolver.topic(AclOperation::Describe, TopicKey::Id(named.id)).ok()?;
+        let aliases = tables.aliases_of(own.id).filter_map(|alias| resolver.behind(alias));
+        let aliases: Vec<ClientName> = aliases.map(|alias| alias.name).collect();
+        (!aliases.is_empty()).then_some(NamesOfTopic { own: own.name, aliases })
     }
 
     /// Removes an alias that the caller may delete.

@@ -105,7 +105,7 @@ mod users;
 pub use access::Access;
 pub use acls::DeletedAcls;
 
-pub use aliases::{DescribedAlias, NewAlias};
+pub use aliases::{DescribedAlias, NamesOfTopic, NewAlias};
 pub use channel::ClientChannel;
 pub use channel::ProducerHabits;
 pub use configs::{ConfigReader, ConfigResource, OtherConfigs, ResourceKind};
