@@ -128,7 +128,11 @@ fn advised(failure: Failure, advice: &str) -> Failure {
     }
 }
 
-async fn find_admin_listener(
+/// The admin listener of one of the brokers of a cluster.
+///
+/// # Errors
+/// When none of the first brokers leads to one.
+pub async fn find_admin_listener(
     context: &Arc<ClientContext>,
     brokers: &[HostPort],
 ) -> Result<NodeClient, Failure> {

@@ -58,7 +58,7 @@ pub struct CutKeys<'a> {
     pub name: &'a str,
 }
 
-impl CutKeys<'_> {
+impl<'a> CutKeys<'a> {
     /// The heads of the cuts of all scopes.
     pub fn all_heads() -> DocumentRange {
         DocumentRange::Prefix("cut\0head\0".into())
@@ -85,6 +85,13 @@ impl CutKeys<'_> {
             "" => format!("cut {}", self.name),
             scope => format!("cut {scope}/{}", self.name),
         }
+    }
+
+    /// The cut that is the holder in the key of a hold.
+    pub fn of_holder(holder: &'a str) -> Option<Self> {
+        let named = holder.strip_prefix("cut ")?;
+        let (scope, name) = named.split_once('/').unwrap_or(("", named));
+        Some(Self { scope, name })
     }
 
     /// All documents of a cut. `holds` is empty, or has one for each topic.

@@ -2,6 +2,7 @@
 
 mod commands;
 mod declared;
+mod dependents;
 mod signals;
 
 use std::path::PathBuf;

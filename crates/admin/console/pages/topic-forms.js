@@ -5,6 +5,7 @@ import { dialog, notify, pairs } from '../dialog.js'
 import { command, field, h, message, table } from '../dom.js'
 import { argument, bytes, count, counted, quoted } from '../format.js'
 import { configValue, spokenValue, typedValue } from './configs.js'
+import { dependentsOf, dependentsWarning, mirrorWarning } from './dependents.js'
 
 /** @typedef {import('./configs.js').Config} Config */
 
@@ -65,7 +66,7 @@ async function reviewConfig (topic, { name, value: before, inherited }, value) {
     await request('PUT', 'topic', { topic, configs })
     notify(`changed ${name}`)
   }
-  const content = [table(columns, [name]), loss && message('warning', loss), command(`ottla topic alter ${flag} ${argument(topic)}`)]
+  const content = [table(columns, [name]), loss && message('warning', loss), mirrorWarning(await dependentsOf(topic)), command(`ottla topic alter ${flag} ${argument(topic)}`)]
   return dialog(`Change ${topic}?`, content, { button: 'Apply change', submit, isDestructive: Boolean(loss) })
 }
 
@@ -102,10 +103,11 @@ export function growDialog (topic, present) {
 /** @param {string} name */
 export async function deleteDialog (name) {
   const readers = get('groups', { topic: name, limit: NAMED_GROUPS_MAX }).catch(() => null)
-  const [{ id, topic }, groups] = await Promise.all([get('topic', { topic: name, limit: 1 }), readers])
+  const [{ id, topic }, groups, dependents] = await Promise.all([get('topic', { topic: name, limit: 1 }), readers, dependentsOf(name)])
   const ids = groups?.items.map((/** @type {{ id: string }} */ group) => group.id).join(', ')
   const content = [
     h('p', `This deletes ${counted(topic.records, 'record')} (${bytes(topic.bytes)}) in ${counted(topic.partitions, 'partition')}. It cannot be undone.`),
+    dependentsWarning(dependents),
     groups?.total > 0 && message('warning', `it also deletes the offsets of ${counted(groups.total, 'group')}: ${ids}${groups.total > NAMED_GROUPS_MAX ? ', …' : ''}`),
     !groups && message('warning', 'the groups that read it are unknown'),
     topic.recordsPerSecond >= 1 && message('warning', `producers write ${count(topic.recordsPerSecond)} records a second to it`),

@@ -7,6 +7,7 @@ import { topicPanels } from '../features.js'
 import { argument, bytes, count, quoted, rate } from '../format.js'
 import { list, pager } from '../list.js'
 import { configTable } from './configs.js'
+import { dependentsCard, dependentsOf } from './dependents.js'
 import { groupList } from './groups.js'
 import { produceDialog } from './produce.js'
 import { configDialog, createDialog, deleteDialog, growDialog } from './topic-forms.js'
@@ -46,6 +47,8 @@ function oneTopic (name) {
     body.refresh()
   }
   const edit = config => action('Edit', () => configDialog(name, config).then(body.refresh), '.plain', `Edit ${config.name}`)
+  // Only once: it reads all pipelines of the namespace.
+  const dependents = dependentsOf(name)
   const body = live(async () => {
     const { topic, partitions, configs } = await get('topic', query)
     const shown = configs?.filter(config => showsAll || config.isOwn || ALWAYS_SHOWN.includes(config.name))
@@ -58,6 +61,7 @@ function oneTopic (name) {
         ['Fetched', rate(topic.fetchedBytesPerSecond)]
       ]),
       ...await Promise.all(topicPanels.map(panel => panel(name))),
+      dependentsCard(await dependents),
       card(['Configs', configs && h('button', { onclick: toggle }, showsAll ? 'Show fewer' : `Show all ${configs.length}`)],
         configs ? configTable(shown.toSorted((one, other) => other.isOwn - one.isOwn), 'None.', edit) : message('neutral', 'you need DESCRIBE_CONFIGS on this topic')),
       card(['Partitions', action('Add partitions', () => growDialog(name, topic.partitions).then(body.refresh))], table([

@@ -36,6 +36,7 @@ const FILES: &[ConsoleFile] = console_files![
     "pages/topics.js",
     "pages/topic-forms.js",
     "pages/configs.js",
+    "pages/dependents.js",
     "pages/records.js",
     "pages/record-rows.js",
     "pages/produce.js",

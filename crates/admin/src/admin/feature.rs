@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use super::api::ApiOperation;
+use super::api::{ApiOperation, DependentsFinder};
 
 /// The operations and the console pages of one feature.
 #[derive(Clone, Default)]
@@ -12,6 +12,8 @@ pub struct AdminFeature {
     pub operations: &'static [ApiOperation],
     /// The value that those operations share on one node: see [`ApiCall::state`](super::api::ApiCall::state).
     pub state: Option<Arc<dyn Any + Send + Sync>>,
+    /// Finds its parts that use a topic, for the description of that topic and the preview of its deletion.
+    pub topic_dependents: Option<DependentsFinder>,
     /// Its files, from [`console_files`](crate::console_files).
     pub console_files: &'static [ConsoleFile],
     /// The functions in those files that the console calls.

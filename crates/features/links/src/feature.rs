@@ -11,6 +11,7 @@ use ottla_object_io::StoreUrl;
 use ottla_service::FairSemaphore;
 
 use crate::api::{LinkApiState, OPERATIONS};
+use crate::dependents::dependents;
 use crate::limits::LINK_TURNS;
 use crate::observer::ObservedLinks;
 use crate::sealing::LinkSecret;
@@ -35,6 +36,7 @@ impl Feature for LinkFeature {
         AdminFeature {
             operations: OPERATIONS,
             state: Some(Arc::new(state)),
+            topic_dependents: Some(|call, used| Box::pin(dependents(call, used))),
             console_files: console_files!["pages/links.js"],
             console_entries: &[ConsoleEntry {
                 file: "pages/links.js",

@@ -21,6 +21,7 @@ pub mod api;
 #[cfg(feature = "cli")]
 mod cli;
 mod configs;
+mod dependents;
 mod error;
 mod extras;
 mod feature;

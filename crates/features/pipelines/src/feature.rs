@@ -10,6 +10,7 @@ use ottla_node::{Feature, JobSurroundings, OptionsError};
 use ottla_object_io::StoreUrl;
 
 use crate::api::OPERATIONS;
+use crate::dependents::dependents;
 use crate::engine::pipeline_job;
 use crate::observer::ObservedPipelines;
 
@@ -26,6 +27,7 @@ impl Feature for PipelineFeature {
         AdminFeature {
             operations: OPERATIONS,
             state: None,
+            topic_dependents: Some(|call, used| Box::pin(dependents(call, used))),
             console_files: console_files!["graph.js", "pages/instances.js", "pages/pipelines.js"],
             console_entries: &[ConsoleEntry {
                 file: "pages/pipelines.js",

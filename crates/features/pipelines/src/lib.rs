@@ -32,6 +32,7 @@ pub mod api;
 #[cfg(feature = "cli")]
 mod cli;
 mod definition;
+mod dependents;
 mod engine;
 mod error;
 mod feature;

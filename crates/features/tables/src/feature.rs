@@ -9,6 +9,7 @@ use ottla_node::{Feature, OptionsError};
 use ottla_object_io::StoreUrl;
 
 use crate::api::OPERATIONS;
+use crate::dependents::dependents;
 use crate::observer::ObservedTables;
 
 #[derive(Debug)]
@@ -24,6 +25,7 @@ impl Feature for TableFeature {
         AdminFeature {
             operations: OPERATIONS,
             state: None,
+            topic_dependents: Some(|call, used| Box::pin(dependents(call, used))),
             console_files: console_files!["pages/table.js"],
             console_entries: &[ConsoleEntry {
                 file: "pages/table.js",

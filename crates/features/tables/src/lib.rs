@@ -10,7 +10,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
-//! | `feature`, [`api`], `observer` | the routes, the findings and the series |
+//! | `feature`, [`api`], `dependents`, `observer` | the routes, the table of a topic, the findings and the series |
 //! | `writing_feature` | the job and the catalog; this and all modules below need the Cargo feature `iceberg` |
 //! | `scheduler` | keeps a stored job for each lane with a table |
 //! | `lane` | that job: gives each table its turn, and deletes dropped ones |
@@ -27,6 +27,7 @@
 pub mod api;
 #[cfg(feature = "cli")]
 mod cli;
+mod dependents;
 mod feature;
 mod observer;
 

@@ -22,6 +22,8 @@ mod whole;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mirrors::TopicsOfLinks;
+use ottla_admin::api::DependentList;
+use ottla_client::address::find_admin_listener;
 use ottla_client::admin::NodeClient;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::ClientLogin;
@@ -141,7 +143,31 @@ async fn checked_plan(
             _ => {}
         }
     }
+    Box::pin(warn_of_dependents(client, &steps)).await;
     Ok(CheckedPlan(steps))
+}
+
+/// Names what uses the topics that a plan deletes.
+async fn warn_of_dependents(client: &ClusterClient, steps: &[PlanStep]) {
+    let mut admin = None;
+    for step in steps {
+        let PlanStep::DeleteTopic(topic) = step else { continue };
+        let found = async {
+            if admin.is_none() {
+                let broker = std::slice::from_ref(client.address());
+                admin = Some(find_admin_listener(client.context(), broker).await?);
+            }
+            Ok(admin.clone().expect("it was found"))
+        };
+        match DependentList::ask(found, topic).await.map(|list| list.in_words()) {
+            Ok(None) => {}
+            Ok(Some(words)) => client.note(&format!("warning: topic {topic} is in use: {words}")),
+            Err(failure) => {
+                return client
+                    .note(&format!("note: what uses topic {topic} is unknown: {failure}"));
+            }
+        }
+    }
 }
 
 /// The topics of links among those that a plan could create, change or delete.

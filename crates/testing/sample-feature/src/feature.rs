@@ -26,6 +26,7 @@ impl Feature for TimerFeature {
         AdminFeature {
             operations: OPERATIONS,
             state: None,
+            topic_dependents: None,
             console_files: console_files!["pages/timers.js"],
             console_entries: &[ConsoleEntry {
                 file: "pages/timers.js",

@@ -10,6 +10,7 @@
 mod aliases;
 mod cluster;
 mod cuts;
+mod dependents;
 mod error;
 mod events;
 mod groups;
@@ -69,6 +70,7 @@ pub use self::cluster::{
     ClientList, DiagnosticsQuery, FindingsQuery, LogFilterChange, LogFilterOutcome, NodeList,
 };
 pub use self::cuts::{CutName, CutQuery, CutRequest};
+pub use self::dependents::{DependentList, DependentsFinder, DependentsQuery, TopicDependent};
 pub use self::error::{ApiError, ApiResult};
 pub use self::list::{ApiList, ListQuery, PageLimit, UpTo, all_pages};
 pub use self::openapi::openapi;

@@ -11,8 +11,8 @@ use super::ApiRight::{
 use super::list::{ApiList, ListQuery};
 use super::operation::{NoFields, OPEN_SESSION};
 use super::{
-    aliases, cluster, cuts, events, groups, login, namespaces, openapi, produce, records, reset,
-    schemas, security, security_changes, topic_changes, topics,
+    aliases, cluster, cuts, dependents, events, groups, login, namespaces, openapi, produce,
+    records, reset, schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{Alter, Describe};
 use crate::api_operations;
@@ -81,6 +81,9 @@ api_operations! {
     "GET /v1/topics", Namespace, ByAcl => topics::list_topics;
     /// A topic with its partitions. Needs DESCRIBE on it, and DESCRIBE_CONFIGS for its configs.
     "GET /v1/topic", Namespace, ByAcl => topics::get_topic;
+    /// The links, tables, pipelines, aliases and holds that use a topic. Needs DESCRIBE on it.
+    "GET /v1/topic-dependents", Namespace, ByAcl => dependents::get_topic_dependents
+        as GET_TOPIC_DEPENDENTS: dependents::DependentsQuery => dependents::DependentList;
     /// Creates a topic. Needs CREATE on it, or on the cluster.
     "POST /v1/topic", Namespace, Change => topic_changes::create_topic;
     /// Changes configs of a topic, which needs ALTER_CONFIGS on it, and adds partitions, which needs ALTER.

@@ -12,6 +12,7 @@ use ottla_control_api::topic_configs::TABLE_MODE;
 
 use super::TopicArg;
 use super::change::connect;
+use super::dependents::dependents_clause;
 
 /// The topic that `ottla topic delete` deletes.
 #[derive(Clone, Debug, Args)]
@@ -58,7 +59,7 @@ async fn delete_existing(
 ) -> Result<ChangeReport, Failure> {
     let name = args.topic.name();
     if args.dry_run || !args.yes {
-        let DeletionPreview { layout, content, effect } = preview(client, name).await?;
+        let DeletionPreview { layout, content, effect } = preview(client, args).await?;
         if args.dry_run {
             let message = format!("{content}; nothing was deleted");
             return Ok(ChangeReport::dry_run("delete", name, message));
@@ -77,7 +78,11 @@ struct DeletionPreview {
     effect: &'static str,
 }
 
-async fn preview(client: &mut ClusterClient, name: &str) -> Result<DeletionPreview, Failure> {
+async fn preview(
+    client: &mut ClusterClient,
+    args: &DeleteTopicArgs,
+) -> Result<DeletionPreview, Failure> {
+    let name = args.topic.name();
     let layout = TopicPlacement::read(client, name).await?;
     if layout.is_internal {
         return Err(Failure::new(format!("topic {name} is internal and cannot be deleted")));
@@ -95,6 +100,7 @@ async fn preview(client: &mut ClusterClient, name: &str) -> Result<DeletionPrevi
         None | Some("none") => "",
         Some(_) => ", of which its Iceberg table lacks those that `ottla table list` shows as lag",
     };
-    let content = format!("{name} has {partitions} with up to {records}{table}");
+    let uses = dependents_clause(&args.node.address, name).await;
+    let content = format!("{name} has {partitions} with up to {records}{table}{uses}");
     Ok(DeletionPreview { layout, content, effect: "This deletes them permanently." })
 }

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Args;
 use kafka_protocol::messages::MetadataRequest;
+use ottla_admin::api::TopicDependent;
 use ottla_cli_kit::args::NodeArgs;
 use ottla_cli_kit::output::cell;
 use ottla_cli_kit::output::{
@@ -20,6 +21,7 @@ use ottla_client::topics::{
 use serde::Serialize;
 
 use super::TopicArg;
+use super::dependents::dependents;
 use super::storage::describe_storage;
 use crate::cli::storage::StorageArgs;
 
@@ -61,6 +63,8 @@ struct TopicOverview {
     /// The same id, as Ottla's logs and `object inspect` print it.
     uuid: String,
     configs: Vec<NamedTopicConfig>,
+    /// Null if they are unknown.
+    dependents: Option<Vec<TopicDependent>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -121,13 +125,18 @@ pub fn describe(args: &DescribeTopicArgs) -> Result<(), Failure> {
     if *output == OutputFormat::Json {
         return print_json_with("Partition", &partitions, "topic", &topic);
     }
-    let TopicOverview { name, id, uuid, configs } = topic;
+    let TopicOverview { name, id, uuid, configs, dependents } = topic;
     let overview = [name, id, uuid, partitions.len().to_string()];
     print_rows(["TOPIC", "ID", "UUID", ">PARTITIONS"], [overview].into_iter())?;
     print("\n")?;
     let row = |NamedTopicConfig { name, config }| [name, cell(config.value), config.source.into()];
     print_rows(["CONFIG", "VALUE", "SOURCE"], configs.into_iter().map(row))?;
     print("\n")?;
+    if let Some(dependents) = dependents.filter(|dependents| !dependents.is_empty()) {
+        let row = |one: TopicDependent| [one.kind, cell(one.name), one.relation];
+        print_rows(["USED-BY", "NAME", "HOW"], dependents.into_iter().map(row))?;
+        print("\n")?;
+    }
     let row = |one: &DescribedPartition| {
         [one.partition.into(), one.leader.into(), one.log_start, one.log_end]
             .map(|number: i64| number.to_string())
@@ -162,6 +171,7 @@ async fn read(
         id: URL_SAFE_NO_PAD.encode(layout.id.0.to_be_bytes()),
         uuid: layout.id.to_string(),
         configs: configs.map(|(name, config)| NamedTopicConfig { name, config }).collect(),
+        dependents: dependents(address, name).await.map(|list| list.items),
     };
     Ok((topic, partitions.collect()))
 }

@@ -8,6 +8,7 @@ mod consume;
 mod create;
 mod decode;
 mod delete;
+mod dependents;
 mod describe;
 mod encode;
 mod lines;

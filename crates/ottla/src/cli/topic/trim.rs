@@ -20,6 +20,7 @@ use ottla_operations::positions::{
 
 use super::TopicArg;
 use super::change::connect;
+use super::dependents::dependents_clause;
 use super::position::PositionFlags;
 use crate::cli::topic::change::{moves_excerpt, print_moves};
 
@@ -73,14 +74,18 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
             counted(partitions, "partition")
         ),
     };
+    let uses = match records > 0 && (args.dry_run || !args.yes) {
+        true => dependents_clause(&args.node.address, name).await,
+        false => String::new(),
+    };
     let change = if args.dry_run {
-        ChangeReport::dry_run(ACTION, name, format!("{finding}; {UNCHANGED}"))
+        ChangeReport::dry_run(ACTION, name, format!("{finding}{uses}; {UNCHANGED}"))
     } else if records == 0 {
         ChangeReport::unchanged(ACTION, name, format!("{finding}; {UNCHANGED}"))
     } else {
         if !args.yes {
             print_error(&moves_excerpt(&moves));
-            confirm(&format!("{finding}. This deletes them permanently."), name, UNCHANGED)?;
+            confirm(&format!("{finding}{uses}. This deletes them permanently."), name, UNCHANGED)?;
         }
         delete_records(&mut client, &layout, &moves).await?;
         ChangeReport::done(ACTION, name)
