@@ -75,3 +75,31 @@ async fn a_user_sees_and_changes_only_its_subjects() -> Result<()> {
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn the_rights_on_an_alias_reach_the_subjects_of_its_topic() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("registry-alias-rights")?;
+    let files = SecurityFiles::new(&scratch)?;
+    let mut server = files.secure(Ottla::new(&scratch, "server")?.with_http()?);
+    server.start().await?;
+    files.create_user(&server, "ada").await?;
+    let secured = server.registry().over_tls(files.authority.trusted());
+    let ada = &secured.basic("ada", PASSWORD);
+    let schema = json!({"schema": "\"long\""});
+    register(&secured.basic(ADMIN, PASSWORD), "orders-value", &schema).await?;
+    files.ask(&server, "topic create orders").await?;
+    files.ask(&server, "acl create --allow-principal ada --topic sales --operation all").await?;
+    ada.get("/schemas/ids/1?subject=sales-value").await?.error(40301)?;
+
+    files.ask(&server, "alias create sales orders").await?;
+    ada.get("/schemas/ids/1?subject=sales-value").await?.json(200)?;
+    ensure!(register(ada, "sales-value", &schema).await?["id"] == 1);
+    ada.delete("/subjects/orders-value").await?.error(40301)?;
+    ada.put("/config/orders-value", &json!({"compatibility": "NONE"})).await?.error(40301)?;
+    let deny = "acl create --deny-principal ada --topic @subject:orders-value --operation write";
+    files.ask(&server, deny).await?;
+    ada.post("/subjects/sales-value/versions", &schema).await?.error(40301)?;
+    scratch.done();
+    Ok(())
+}

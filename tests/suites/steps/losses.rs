@@ -98,6 +98,31 @@ async fn retention_waits_for_an_expiry_a_deletion_or_the_bound() -> Result<()> {
 }
 
 #[tokio::test]
+async fn old_records_wait_for_the_bound_from_their_arrival_through_a_restart() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("steps-old-records")?;
+    let (mut server, ottla, factory) = start_server(&scratch).await?;
+    let old = || numbered(0..2).into_iter().map(|record| record.with_timestamp(1_000));
+    for topic in [TOPIC, "unheld"] {
+        ottla.create_topic(topic, 1, &[("retention.ms", "1")]).await?;
+    }
+    let input = factory.input(NAME, config()).await?;
+    for round in 1..=2 {
+        for topic in [TOPIC, "unheld"] {
+            ottla.producer().await?.send(topic, old()).await?;
+        }
+        until_start(&ottla, "unheld", 2 * round).await?;
+        server.stop().await?;
+        server.start().await?;
+    }
+    ensure!(numbers(&next_step(&input).await?) == [0, 1, 0, 1]);
+    ottla.configure_topic(TOPIC, &[("ottla.retention.hold.max.ms", "500")]).await?;
+    until_start(&ottla, TOPIC, 4).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn key_compaction_waits_up_to_the_bound_and_then_the_step_is_an_error() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("steps-compaction")?;
