@@ -48,8 +48,8 @@ const PAUSE_MS_MAX: u64 = 2_000;
 /// The timestamps of the first producer are ahead by less than this. Far later ones would keep records, and their
 /// objects, beyond the time at which the bucket must be clean.
 const SECONDS_AHEAD_MAX: u64 = 10;
-/// The age of old timestamps: far beyond the retention, and within the group's hold.
-const BACKFILL_MS: i64 = 3_600_000;
+/// The age of old timestamps: twice the bound of the group's hold, which must therefore count from their arrival.
+const BACKFILL_MS: i64 = 20 * 86_400_000;
 /// The shortest value of a large batch, in bytes, and the longest.
 const LARGE_BYTES_MIN: u64 = 20 << 10;
 const LARGE_BYTES_MAX: u64 = 200 << 10;
