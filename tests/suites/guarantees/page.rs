@@ -1,8 +1,10 @@
 //! The tables of the page name tests that exist.
 
+use std::fs;
+
 use anyhow::{Result, ensure};
-use ottla_tests::process;
 use ottla_tests::wait::SOON;
+use ottla_tests::{process, root};
 use tokio::process::Command;
 
 use super::PAGE;
@@ -36,6 +38,17 @@ fn every_guarantee_names_a_test() {
     }
 }
 
+/// The source of the tests in `crates/features/*/src/tests`.
+fn unit_tests_of_features() -> Result<String> {
+    let mut source = String::new();
+    for feature in fs::read_dir(root().join("crates/features"))? {
+        for file in fs::read_dir(feature?.path().join("src/tests")).into_iter().flatten() {
+            source += &fs::read_to_string(file?.path())?;
+        }
+    }
+    Ok(source)
+}
+
 #[tokio::test]
 async fn every_named_test_exists() -> Result<()> {
     ottla_tests::isolate!(Light);
@@ -45,8 +58,10 @@ async fn every_named_test_exists() -> Result<()> {
     let paths = listed.lines().filter_map(|line| line.strip_suffix(": test"));
     // A test of both routes is a module with two tests.
     let known: Vec<&str> = paths.flat_map(|path| path.split("::")).collect();
+    let of_features = unit_tests_of_features()?;
+    let exists = |name: &str| known.contains(&name) || of_features.contains(&format!("fn {name}("));
     let named = PAGE.lines().flat_map(named_tests);
-    let missing: Vec<&str> = named.filter(|name| !known.contains(name)).collect();
+    let missing: Vec<&str> = named.filter(|name| !exists(name)).collect();
     ensure!(missing.is_empty(), "docs/guarantees.md names unknown tests: {missing:?}");
     Ok(())
 }
