@@ -69,6 +69,11 @@ impl TopicReader {
         Self { cuts, ..self }
     }
 
+    /// The same reader, which prints nothing about the offsets that it passes.
+    pub fn without_notes(self) -> Self {
+        Self { note: |_| {}, ..self }
+    }
+
     /// Whether all ranges are read.
     pub fn is_done(&self) -> bool {
         self.unread.is_empty()

@@ -103,3 +103,35 @@ async fn consumes_everything_of_another_producer(operator: &Operator) -> Result<
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn the_last_records_are_counted_without_markers_and_aborted_ones() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("daily-last")?;
+    let node = Ottla::start_new(&scratch).await?;
+    let operator = Operator { bootstrap: node.bootstrap() };
+    let instance = ottla::connect(&node.bootstrap()).await?;
+    instance.create_topic("orders", 2, &[]).await?;
+    let mut producer =
+        instance.producer_with(ottla::ProducerOptions::transactional("shop")).await?;
+    for number in 0..4 {
+        let record = |value: String| {
+            ottla::Record::new(value).with_partition(number % 2).with_timestamp(number.into())
+        };
+        producer.send("orders", [record(format!("m{number}"))]).await?;
+        producer.commit().await?;
+        producer.send("orders", vec![record("aborted".to_owned()); 9]).await?;
+        producer.abort().await?;
+    }
+    for (flags, expected) in [
+        ("--last 1 --partition 0", "m2\n"),
+        ("--last 2 --partition 1", "m1\nm3\n"),
+        ("--last 3", "m1\nm2\nm3\n"),
+        ("--last 9", "m0\nm1\nm2\nm3\n"),
+        ("--last 0", ""),
+    ] {
+        operator.prints(&format!("topic consume orders {flags}"), expected).await?;
+    }
+    scratch.done();
+    Ok(())
+}

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::TopicArg;
 use super::decode::{DecodeArgs, TopicDecoder, poll_decoded};
+use super::last_records::starts_of_last;
 use super::position::{position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::cut::named_cut;
@@ -140,10 +141,9 @@ struct CutFlags {
 impl ConsumeArgs {
     fn start(&self) -> Position {
         let StartFlags { from, from_beginning, from_offset, from_time } = self.start;
-        match self.last {
-            Some(count) => Position::BeforeEnd(count.into()),
-            None if from_beginning => Position::Start,
-            None => from_offset.map(Position::Offset).or(from_time).unwrap_or(from),
+        match from_beginning {
+            true => Position::Start,
+            false => from_offset.map(Position::Offset).or(from_time).unwrap_or(from),
         }
     }
 
@@ -193,10 +193,12 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     let partitions = layout.select(&args.partition).map_err(Failure::new)?;
     let logs = offset_ranges(&mut client, name, &partitions).await?;
     let mut ranges = logs.clone();
-    // The offsets of an internal topic have gaps, so they do not count its records.
+    // The offsets of an internal topic are far apart, so it is read from its start.
     let has_gaps = layout.is_internal && args.last.is_some();
-    let start = if has_gaps { Position::Start } else { args.start() };
-    let starts = offsets_of(start, &mut client, name, &ranges).await?;
+    let starts = match args.last.filter(|_| !has_gaps) {
+        Some(count) => starts_of_last(&mut client, name, &ranges, count).await?,
+        None => offsets_of(args.start(), &mut client, name, &ranges).await?,
+    };
     let ends = offsets_of(args.until.unwrap_or(Position::End), &mut client, name, &ranges).await?;
     for ((&partition, range), start) in ranges.iter_mut().zip(starts.into_values()) {
         if !(range.start..=range.end).contains(&start) {

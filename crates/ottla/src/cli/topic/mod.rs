@@ -11,6 +11,7 @@ mod delete;
 mod dependents;
 mod describe;
 mod encode;
+mod last_records;
 mod lines;
 pub mod position;
 mod produce;
