@@ -121,6 +121,7 @@ impl Committer {
             stage: Stage::Uploading,
             delivery: Delivery::Ready,
             commit_sent: None,
+            was_deferred: false,
         });
         seq
     }
@@ -384,16 +385,20 @@ impl Committer {
             ObjectOutcome::Abandoned => object.stage = Stage::Abandoned,
             ObjectOutcome::NotYet { next } => {
                 object.delivery = Delivery::Deferred;
+                let is_repeated = std::mem::replace(&mut object.was_deferred, true);
                 let mut lower = self.objects.iter().take_while(|lower| lower.seq < seq);
                 if lower.all(|o| o.is_decided() || matches!(o.stage, Stage::Abandoned)) {
                     // No command below it is left to wait for. Without a pause, it would be sent in
                     // a loop.
-                    tracing::warn!(
-                        %seq, expected = %next,
-                        "the control plane cannot commit or abandon the oldest pending object yet; \
-                         retrying"
-                    );
                     progress.call_failed = true;
+                    // Once is normal: the command has overtaken a lower one, whose reply was first.
+                    if is_repeated {
+                        tracing::warn!(
+                            %seq, expected = %next,
+                            "the control plane cannot commit or abandon the oldest pending object \
+                             yet; retrying"
+                        );
+                    }
                 }
             }
             ObjectOutcome::BelowFrontier => {

@@ -19,6 +19,8 @@ pub(super) struct PendingObject {
     pub delivery: Delivery,
     /// When a commit of it was first handed over.
     pub commit_sent: Option<Instant>,
+    /// Whether the control plane has answered "not yet" for it before.
+    pub was_deferred: bool,
 }
 
 #[derive(Debug)]
