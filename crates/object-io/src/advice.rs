@@ -21,6 +21,11 @@ const REMEDIES: &[(&str, &str)] = &[
     ),
     ("scheme is not allowed", "use an https:// endpoint, or set object_store.allow_http = true"),
     (
+        "CaUsedAsEndEntity",
+        "the server presents the certificate of an authority (CA:TRUE) as its own: give it one with \
+         CA:FALSE that this authority has signed",
+    ),
+    (
         "invalid peer certificate",
         "name a PEM file with the authority (CA) that signed the server's certificate in \
          SSL_CERT_FILE or, for S3, AWS_CA_BUNDLE; or correct object_store.endpoint",

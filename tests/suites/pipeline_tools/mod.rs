@@ -3,6 +3,7 @@
 mod commands;
 mod declared;
 mod dependents;
+mod previews;
 mod signals;
 
 use std::path::PathBuf;

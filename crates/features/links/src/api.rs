@@ -138,6 +138,7 @@ async fn plan_link(call: &ApiCall, definition: LinkDefinition) -> ApiResult<Link
 }
 
 async fn compare_link(call: &ApiCall, definition: LinkDefinition) -> ApiResult<LinkComparison> {
+    call.mark_as_dry_run();
     let (links, caller) = links_of(call)?;
     Ok(LinkComparison { is_equal: links.exists(&caller, &definition).await? })
 }

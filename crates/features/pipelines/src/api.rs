@@ -133,6 +133,9 @@ async fn get_pipeline(call: &ApiCall, named: NamedPipeline) -> ApiResult<Pipelin
 
 async fn apply_pipeline(call: &ApiCall, body: PipelineDeclaration) -> ApiResult<AppliedPipeline> {
     let (pipelines, caller) = pipelines_of(call)?;
+    if body.validate_only {
+        call.mark_as_dry_run();
+    }
     Ok(Box::pin(pipelines.apply(&caller, &body.definition, body.validate_only)).await?)
 }
 

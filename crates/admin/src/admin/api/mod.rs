@@ -37,6 +37,7 @@ mod topics;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -115,6 +116,8 @@ pub struct ApiCall {
     user: AdminUser,
     /// The namespace that the request names, if that is not the user's own.
     entered: Option<NamespaceName>,
+    /// Whether the operation has said that this request only checks something.
+    is_dry_run: AtomicBool,
 }
 
 /// The operations of the core, and then those of each feature.
@@ -175,8 +178,16 @@ async fn run(
     let client = head.extensions.remove().expect("a connection names its client");
     let user = AdminUser::anonymous();
     let name = operation.name_in(head.uri.path()).unwrap_or_default().to_owned();
-    let mut call =
-        ApiCall { shared, operation, name, client, headers: head.headers, user, entered: None };
+    let mut call = ApiCall {
+        shared,
+        operation,
+        name,
+        client,
+        headers: head.headers,
+        user,
+        entered: None,
+        is_dry_run: AtomicBool::new(false),
+    };
     let entry = call.admit().await?;
     let max = if operation.has_header() { BODY_BYTES_MAX } else { OPEN_BODY_BYTES_MAX };
     let too_long =
@@ -209,7 +220,10 @@ async fn run(
         }
         result = call.execute(&input) => result,
     };
-    entry.finish(&result.as_ref().map_err(|error| error.status));
+    match call.is_dry_run.load(Ordering::Relaxed) {
+        true => entry.discard(),
+        false => entry.finish(&result.as_ref().map_err(|error| error.status)),
+    }
     result
 }
 
@@ -222,6 +236,11 @@ impl ApiCall {
     /// The name in the request's path; empty for an operation without one.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Keeps this request out of the audit log's changes, because it changes nothing. Denials are still logged.
+    pub fn mark_as_dry_run(&self) {
+        self.is_dry_run.store(true, Ordering::Relaxed);
     }
 
     /// The [`AdminFeature::state`] of this type.

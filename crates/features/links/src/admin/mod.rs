@@ -111,6 +111,8 @@ impl Links {
     ) -> Result<bool, LinkError> {
         let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
         let name = definition.check()?.name;
+        // A plan of `apply` fails here without the secret, and not halfway through its changes.
+        definition.stored("", &self.secret)?;
         let Some((_, status)) = mirrors.links(Some(&name)).await?.pop() else { return Ok(false) };
         let cluster = StoredLink::decode(&status.entry.definition.spec)?.cluster;
         Ok(self.runs_as(&status, &definition.stored(&cluster, &self.secret)?.encode()?))

@@ -117,6 +117,10 @@ async fn change_job(access: PipelineAccess<'_>, change: OwnedJobChange) -> Pipel
         Box::pin(access.service.change_owned_job(access.caller, PIPELINE_KIND, &id, change)).await;
     changed.map_err(|error| match error.kind {
         ServiceErrorKind::ResourceNotFound => PipelineError::conflict(status::NO_JOB),
+        kind @ ServiceErrorKind::TransactionalIdDenied => PipelineError {
+            kind: PipelineErrorKind::Service(kind),
+            message: format!("this needs WRITE on the transactional id {id}"),
+        },
         _ => PipelineError::during(&format!("change the job of {id}"), error),
     })
 }
