@@ -42,7 +42,7 @@ async fn run_node(kind: io::ErrorKind, at: u64) -> Option<String> {
     let machine = StateMachineStore::new(machine, log, snapshots, None, metrics, NEWEST);
     let config = Arc::new(Config::default().validate().unwrap());
     let start = Raft::new(1, config, ControllerNetwork::default(), store, machine);
-    let raft = with_seed(&Random::seeded(at), start).await.unwrap();
+    let raft = with_seed(&Random::seeded(at), Box::pin(start)).await.unwrap();
     let _ = raft.initialize(BTreeMap::from([(1, BasicNode::default())])).await;
     let wait = raft.wait(Some(Duration::from_secs(5)));
     let _ = wait.state(openraft::ServerState::Leader, "lead").await;

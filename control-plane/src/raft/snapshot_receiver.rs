@@ -247,7 +247,7 @@ mod tests {
         let states = StateMachineStore::new(machine.clone(), log, snapshots, None, metrics, NEWEST);
         let config = Arc::new(Config::default().validate().unwrap());
         let start = Raft::new(1, config, network, store, states);
-        (with_seed(&Random::seeded(1), start).await.unwrap(), machine)
+        (with_seed(&Random::seeded(1), Box::pin(start)).await.unwrap(), machine)
     }
 
     /// The caller is gone as soon as its connection is.

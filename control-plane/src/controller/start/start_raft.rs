@@ -35,7 +35,7 @@ pub(crate) async fn start_raft(
     let network =
         ControllerNetwork::new(options.peers.clone(), options.voters.clone(), store.notices());
     let start = Raft::new(identity.node, config, network, store, state_machine);
-    with_seed(random, start).await.map_err(failed)
+    with_seed(random, Box::pin(start)).await.map_err(failed)
 }
 
 fn failed(error: impl ToString) -> StartError {

@@ -23,7 +23,7 @@ use ottla_format::command::{
     TrimRefusal,
 };
 use ottla_format::state::{ArrivalMark, ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus};
-use ottla_model::{JobId, ObjectId, ObjectName, ObjectOrigin, Offset};
+use ottla_model::{JobId, ObjectId, ObjectName, ObjectOrigin, Offset, PartitionId};
 
 use crate::State;
 use crate::tables::objects::dead_since;
