@@ -15,6 +15,7 @@ async fn kill_coordinator(cluster: &mut Cluster) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn counts_are_exact_through_kills_and_scaling() -> Result<()> {
     ottla_tests::isolate!(Alone, "java", "kafka");
     let scratch = Scratch::new("streams-groups-faults")?;
