@@ -267,7 +267,7 @@ async fn the_subjects_of_a_topic_apply_under_its_aliases() -> Result<()> {
         Box::pin(broker.service().create_alias(&broker.caller(), alias)).await.unwrap();
     }
 
-    refuse(registry, "sales-value", &total("string"), 409).await?;
+    refuse(registry, "sales-value", &total("string"), 40901).await?;
     ensure!(register(registry, "sales-value", &total("long")).await?["id"] == first["id"]);
     register(registry, "sales-value", &total("double")).await?;
     register(registry, "sales-key", &json!({"schema": "\"string\""})).await?;
