@@ -1,3 +1,3 @@
 module ottla.example
 
-go 1.21
+go 1.27

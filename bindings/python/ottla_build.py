@@ -21,7 +21,7 @@ Version: {version}
 Summary: A Kafka-compatible broker as a library
 License-Expression: Apache-2.0
 License-File: LICENSE
-Requires-Python: >=3.11
+Requires-Python: >=3.14
 Classifier: Framework :: Pytest
 Classifier: Typing :: Typed
 """

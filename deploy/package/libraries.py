@@ -103,7 +103,7 @@ def wheel(release: Release) -> None:
 def jar(release: Release) -> None:
     classes = release.work / "classes"
     sources = sorted((BINDINGS / "java/src/main/java").rglob("*.java"))
-    options = ["-J-XX:TieredStopAtLevel=1", "--release", "17", "-g", "-parameters", "-Xlint:all", "-Werror"]
+    options = ["-J-XX:TieredStopAtLevel=1", "--release", "25", "-g", "-parameters", "-Xlint:all", "-Werror"]
     run("javac", *options, "-cp", f"{tools()}/java-binding/*", "-d", classes, *sources)
     maven = "META-INF/maven/io.github.ottla/ottla"
     files = {

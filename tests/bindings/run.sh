@@ -45,7 +45,7 @@ unpack_c() {
 
 compile_c() { # source program
   # shellcheck disable=SC2046 # One word per flag.
-  cc -std=c99 -Wall -Wextra -Werror -g "$1" -o "$2" $("$PKG_CONFIG" --cflags --libs ottla)
+  cc -std=c23 -Wall -Wextra -Werror -g "$1" -o "$2" $("$PKG_CONFIG" --cflags --libs ottla)
 }
 
 test_c() {
@@ -98,7 +98,7 @@ test_python() {
 }
 
 test_java() {
-  local java=(java -XX:TieredStopAtLevel=1 "-Djna.tmpdir=$PWD") junit=("$tools"/binding-tests/junit/*.jar) jars
+  local java=(java -XX:TieredStopAtLevel=1 --enable-native-access=ALL-UNNAMED "-Djna.tmpdir=$PWD") junit=("$tools"/binding-tests/junit/*.jar) jars
   cp "$packages"/*.jar ottla.jar
   jars=ottla.jar:$(echo "$tools"/java-binding/jna-*.jar)
   example java GreetingTest.java

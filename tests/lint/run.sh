@@ -44,7 +44,7 @@ tests/lint/types.sh || status=1
 tsc --project tests/lint/tsconfig.bindings.json --pretty false || status=1
 node tests/bindings/interfaces/typescript_facts.mjs bindings/node/ottla.d.ts .tools/linters/node_modules |
   python3 -B tests/bindings/interfaces/compare.py typescript || status=1
-cc -fsyntax-only -std=c11 -Wall -Wextra -Wshadow -Wconversion -pedantic -Werror -Icrates/c/include "${c[@]}" || status=1
+cc -fsyntax-only -std=c23 -Wall -Wextra -Wshadow -Wconversion -pedantic -Werror -Icrates/c/include "${c[@]}" || status=1
 for file in "${ruby[@]}"; do
   # Ruby's warnings do not change its status.
   if .tools/ruby/bin/ruby -wc "$file" 2>&1 | grep -vx 'Syntax OK'; then status=1; fi

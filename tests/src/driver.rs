@@ -157,37 +157,31 @@ impl Client {
     }
 
     fn command(self) -> Result<Command> {
-        let python = |program: &str| -> Result<Command> {
-            let mut command = Command::new(tool("python/bin/python")?);
+        let python = |environment: &str, program: &str| -> Result<Command> {
+            let mut command = Command::new(tool(&format!("{environment}/bin/python"))?);
             command.arg(root().join("tests/clients/python").join(program));
             // Python must write no cache into the checkout.
             command.env("PYTHONDONTWRITEBYTECODE", "1");
             Ok(command)
         };
-        let node = |runtime: PathBuf, program: &str| -> Result<Command> {
-            let mut command = Command::new(runtime);
+        let node = |program: &str| -> Result<Command> {
+            let mut command = Command::new("node");
             command.arg(tool(program)?);
             Ok(command)
         };
         match self {
             Self::Kcat => unreachable!("kcat has no driver program"),
             Self::Rdkafka => Ok(Command::new(rdkafka_driver()?)),
-            Self::KafkaPython => python("client_kafka_python.py"),
-            Self::Confluent => python("client_confluent.py"),
-            Self::OldConfluent => {
-                let mut command = python("client_confluent.py")?;
-                command.env("PYTHONPATH", tool("old-confluent")?);
-                Ok(command)
-            }
-            Self::Aiokafka => python("client_aiokafka.py"),
+            Self::KafkaPython => python("python", "client_kafka_python.py"),
+            Self::Confluent => python("python", "client_confluent.py"),
+            Self::OldConfluent => python("old-confluent", "client_confluent.py"),
+            Self::Aiokafka => python("python", "client_aiokafka.py"),
             Self::FranzGo => Ok(Command::new(tool("bin/client-franz-go")?)),
             Self::Sarama => Ok(Command::new(tool("bin/client-sarama")?)),
             Self::KafkaGo => Ok(Command::new(tool("bin/client-kafka-go")?)),
-            Self::Kafkajs => node("node".into(), "node/client-kafkajs.js"),
-            Self::Platformatic => {
-                node(tool("node/runtime/bin/node")?, "node/client-platformatic.js")
-            }
-            Self::ConfluentJavascript => node("node".into(), "node-native/client-confluent.js"),
+            Self::Kafkajs => node("node/client-kafkajs.js"),
+            Self::Platformatic => node("node/client-platformatic.js"),
+            Self::ConfluentJavascript => node("node-native/client-confluent.js"),
             Self::Rskafka => Ok(Command::new(tool("rskafka/debug/client-rskafka")?)),
             Self::Java => {
                 let mut command = jvm::command("java/jars")?;

@@ -56,7 +56,7 @@ version_of() {
     rskafka) checksum tests/clients/rskafka tests/src/records.rs ;;
     rust-tests) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/rust-tests)" ;;
     node-native) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/node-native)" ;;
-    node) echo "$NODE_VERSION $(checksum tests/clients/node)" ;;
+    node) checksum tests/clients/node ;;
     vault) echo "$VAULT_VERSION" ;;
     azurite) echo "$AZURITE_VERSION" ;;
     java) checksum tests/clients/java ;;
@@ -74,13 +74,13 @@ version_of() {
     kafka) checksum tests/tools/kafka ;;
     python) checksum tests/clients/python/requirements.txt ;;
     kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
-    old-confluent) echo "$OLD_CONFLUENT_VERSION" ;;
+    old-confluent) echo "$OLD_CONFLUENT_VERSION $OLD_CONFLUENT_PYTHON" ;;
     deploy-tests) checksum tests/deploy/requirements.txt ;;
     helm) echo "$HELM_VERSION" ;;
     kubernetes) echo "$KUBERNETES_PACKAGES" ;;
     minio) echo "$MINIO_VERSION" ;;
     console) checksum tests/console/package*.json ;;
-    monitoring) checksum tests/monitoring/requirements.txt ;;
+    monitoring) echo "$ROTEL_VERSION $(checksum tests/monitoring/requirements.txt)" ;;
     kcat | promtool | prometheus | chromium | valgrind | pkg-config) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
@@ -96,7 +96,7 @@ version_of() {
 prerequisite_of() {
   case $1 in
     node-native | rust-tests) echo librdkafka ;;
-    kafka-python-tests | old-confluent) echo python ;;
+    kafka-python-tests) echo python ;;
     iceberg-sink) echo kafka ;;
   esac
 }
@@ -112,13 +112,13 @@ give_up() { # reason remedy
 need() { # command remedy
   has "$1" || give_up "$1 is not on the PATH" "$2"
 }
-need_go() { need go "install Go 1.26 or newer"; }
-need_npm() { need npm "install Node.js 20 or newer with npm"; }
-need_python() { need python3 "install Python 3.11 or newer with its venv module"; }
+need_go() { need go "install Go 1.27 or newer"; }
+need_npm() { need npm "install Node.js 26 or newer with npm"; }
+need_python() { need python3 "install Python 3.14 or newer with its venv module"; }
 need_cargo() { need cargo "install a stable Rust toolchain"; }
 need_maven() {
-  need javac "install a JDK, 17 or newer"
-  need mvn "install Maven 3.8 or newer"
+  need javac "install a JDK, 25 or newer"
+  need mvn "install Maven 3.10 or newer"
 }
 
 from_conda() { # folder package...
@@ -283,8 +283,6 @@ install_node() {
   need_npm
   rm -rf "$tools/node"
   cp -R tests/clients/node "$tools/node"
-  need micromamba "install micromamba 2 or newer"
-  from_conda "$tools/node/runtime" "nodejs=$NODE_VERSION"
   cd "$tools/node"
   npm ci --no-audit --no-fund
 }
@@ -440,11 +438,11 @@ install_kafka_python_tests() {
   cp $own/service.py "$to/test/"
 }
 
-# Without a wheel for this Python, pip would compile it against another librdkafka.
+# It has a Python of its own: without a wheel, pip would compile it against another librdkafka.
 install_old_confluent() {
-  rm -rf "$tools/old-confluent"
-  pip_of python install --only-binary :all: --target "$tools/old-confluent" "confluent-kafka==$OLD_CONFLUENT_VERSION" ||
-    give_up "pip has no wheel of confluent-kafka $OLD_CONFLUENT_VERSION for this Python" "install Python 3.10 to 3.13"
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/old-confluent" "python=$OLD_CONFLUENT_PYTHON" pip
+  pip_of old-confluent install --only-binary :all: "confluent-kafka==$OLD_CONFLUENT_VERSION"
 }
 
 # The tests of the packages and of the chart.
@@ -541,7 +539,10 @@ install_monitoring() {
   need_python
   python3 -m venv --clear "$tools/monitoring"
   pip_of monitoring install --no-compile -r tests/monitoring/requirements.txt
-  ln -s "$tools"/monitoring/lib/python*/site-packages/rotel/rotel-agent "$tools/monitoring/bin/"
+  # The tests use only the program in Rotel's wheel, and no wheel names a later Python.
+  pip_of monitoring install --no-compile --no-deps --only-binary :all: --python-version 3.13 \
+    --target "$tools/monitoring/rotel" "rotel==$ROTEL_VERSION"
+  ln -s "$tools/monitoring/rotel/rotel/rotel-agent" "$tools/monitoring/bin/"
 }
 
 rsyslog_has_kafka() {

@@ -12,7 +12,6 @@ use crate::process::{Process, run};
 use crate::wait::{SOON, Wait};
 use crate::{Scratch, http, ports, tool};
 
-const NODE: &str = "node/runtime/bin/node";
 /// Prints a token. Its arguments are the endpoint, the client and its secret.
 const FETCH_TOKEN: &str = "
     const [url, client, secret] = process.argv.slice(1)
@@ -43,7 +42,7 @@ impl OidcProvider {
         url: &str,
     ) -> Result<Self> {
         let port = ports::free()?;
-        let mut command = Command::new(tool(NODE)?);
+        let mut command = Command::new("node");
         command.arg(tool("node/oidc-provider.js")?).arg(port.to_string());
         command.args([AUDIENCE, Self::CLIENT, PASSWORD, &lifetime.as_secs().to_string(), url]);
         let mut process =
@@ -74,7 +73,7 @@ impl OidcProvider {
 
     /// The login of its client, with a new token.
     pub async fn login(&self, files: &SecurityFiles) -> Result<Login> {
-        let mut command = Command::new(tool(NODE)?);
+        let mut command = Command::new("node");
         command.args([
             "--input-type=module",
             "-e",

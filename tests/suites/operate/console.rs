@@ -109,7 +109,7 @@ async fn run_in_chromium(
     cluster.brokers = cluster.brokers.into_iter().map(with_oidc).collect();
     cluster.start().await?;
     cluster.brokers[0].until_logged(&["Console", &urls[0]]).await?;
-    let mut tests = Command::new(tool("node/runtime/bin/node")?);
+    let mut tests = Command::new("node");
     tests.arg(root().join("tests/console").join(file)).current_dir(scratch.path());
     tests.envs([
         ("OTTLA_BOOTSTRAP", &*cluster.bootstrap()),

@@ -105,7 +105,7 @@ fn start_statsd(scratch: &Scratch, statsd: u16, management: u16) -> Result<Proce
         "backends": [], "flushInterval": 2_000_000_000,
     });
     fs::write(scratch.path().join("statsd.js"), config.to_string())?;
-    let mut server = Command::new(tool("node/runtime/bin/node")?);
+    let mut server = Command::new("node");
     // The server calls a function that Node.js no longer has.
     server.args([
         "--import",

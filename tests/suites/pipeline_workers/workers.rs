@@ -55,7 +55,7 @@ fn spawn(file: &Path, address: &str) -> Result<Process> {
     let mut command = match file.extension().and_then(|extension| extension.to_str()) {
         Some("py") => Command::new(tool("python/bin/python")?),
         Some("java") => jvm::command("java/jars")?,
-        Some("mjs") => Command::new(tool("node/runtime/bin/node")?),
+        Some("mjs") => Command::new("node"),
         _ => bail!("no program runs {}", file.display()),
     };
     command.arg(file).arg(address);

@@ -18,7 +18,7 @@ fn python() -> Result<Command> {
 }
 
 fn javascript() -> Result<Command> {
-    let mut command = Command::new(tool("node/runtime/bin/node")?);
+    let mut command = Command::new("node");
     command.arg(tool("node/serializers.js")?);
     Ok(command)
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ottla_tests::api_client::{ApiClient, ApiConnection};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, process, tool};
+use ottla_tests::{Scratch, process};
 use serde_json::json;
 use tokio::process::Command;
 
@@ -45,7 +45,7 @@ async fn programs_are_served_and_web_pages_are_not() -> Result<()> {
     pages_change_nothing(&node).await?;
     errors_are_objects_and_keep_the_connection(&registry).await?;
 
-    let mut fetch = Command::new(tool("node/runtime/bin/node")?);
+    let mut fetch = Command::new("node");
     let script = "const [url, body] = process.argv.slice(1);
         const headers = {'content-type': 'application/json'};
         console.log((await fetch(url, {method: 'POST', headers, body})).status)";
