@@ -1,6 +1,6 @@
 # The image of the one binary: docker build -f deploy/Dockerfile -t ottla .
 # `make dist` builds the same image without Docker, and reads its configuration from the last stage.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # The image's own compiler. rust-toolchain.toml could make rustup download another one.
 ENV RUSTUP_TOOLCHAIN=$RUST_VERSION
 WORKDIR /ottla

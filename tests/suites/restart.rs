@@ -110,7 +110,6 @@ ottla_tests::on_both_routes!(log_alone_checkpoint_and_snapshot_make_the_same_sta
 
 /// After two snapshots the log begins behind the first entry; it still reaches back far enough
 /// after damage to the newest one.
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before(
     route: Route,
 ) -> Result<()> {

@@ -197,7 +197,6 @@ fn read_since(stores: &[FaultProxy], before: &[u64], written: usize) -> Vec<f64>
 }
 
 /// Checks that each zone has read the data once, unless a slow answer made one of its brokers ask again.
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn check(name: &str, read: &[f64], brokers: &[Ottla]) -> Result<()> {
     println!("{name}: the zones read {read:.3?} bytes for each byte that was written");
     let mut shared = 0.0;

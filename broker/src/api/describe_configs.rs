@@ -48,7 +48,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         let named = &body.resources[at];
         let shown = |config: DescribedConfig| {
             let text = StrBytes::from_static_str(config.documentation);
-            let text = Some(text).filter(|_| body.include_documentation);
+            let text = body.include_documentation.then_some(text);
             let hidden = reader.hidden_value(&config);
             shown(config, hidden, body.include_synonyms).with_documentation(text)
         };

@@ -122,7 +122,7 @@ async fn respond(
     let author = CommitAuthor {
         member_id: text(&request.member_id),
         instance_id: optional_text(&request.group_instance_id),
-        generation: request.generation_id,
+        generation: request.generation_id_or_member_epoch,
         supports_group_id_not_found: version >= BY_ID,
         transaction: Some(CommitTransaction {
             id: ClientName(text(&request.transactional_id.0)),

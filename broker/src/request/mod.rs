@@ -91,7 +91,7 @@ impl<'a> RequestContext<'a> {
             // The response shares the strings of the request, and its lists are as long. So the memory
             // of the request is held until the response is encoded: `ELEMENT_BYTES` counts both. A
             // member that waits for others holds none, because they may need it.
-            let memory = Some(memory).filter(|_| request.api.kind != ApiKind::Rebalance);
+            let memory = (request.api.kind != ApiKind::Rebalance).then_some(memory);
             drop(request);
             // No memory of responses is held while the handler waits for the control plane or the
             // store.

@@ -51,7 +51,7 @@ impl ResponseMemory {
         match reserved {
             Some(mut reserved) if bytes <= reserved.bytes() => {
                 reserved.resize(bytes);
-                Ok(Some(reserved).filter(|_| bytes > limits::SMALL_RESPONSE_BYTES))
+                Ok((bytes > limits::SMALL_RESPONSE_BYTES).then_some(reserved))
             }
             reserved => {
                 drop(reserved);

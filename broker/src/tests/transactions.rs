@@ -95,7 +95,7 @@ impl Writer {
             .with_producer_id(self.producer.0)
             .with_producer_epoch(self.producer.1)
             .with_member_id(StrBytes::from_static_str(if epoch < 0 { "" } else { "m" }))
-            .with_generation_id(epoch)
+            .with_generation_id_or_member_epoch(epoch)
             .with_topics(topics.iter().map(topic).collect());
         let results = self.client.call(version, &request).await.topics.into_iter().map(|topic| {
             let id = TOPIC_ID.get(&topic.unknown_tagged_fields).cast_unsigned();

@@ -15,7 +15,7 @@ use ottla_client::kafka::KafkaClient;
 use ottla_env::Random;
 use ottla_model::{HostPort, NamespaceName};
 use ottla_node::BucketReader;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
@@ -58,7 +58,7 @@ pub(crate) struct Instance {
     /// Tells it from all other instances.
     nonce: u64,
     /// `None` once it ends. A poll holds the lock, because a timer of an ended runtime panics.
-    runtime: RwLock<Option<Handle>>,
+    runtime: RecursiveRwLock<Option<Handle>>,
     phase: watch::Sender<InstancePhase>,
     /// The heartbeats of members.
     tasks: Mutex<JoinSet<()>>,
@@ -90,7 +90,7 @@ impl InstanceOwner {
             timeout,
             process: std::process::id(),
             nonce: Random::system().u64(),
-            runtime: RwLock::new(Some(runtime.handle().clone())),
+            runtime: RecursiveRwLock::new(Some(runtime.handle().clone())),
             phase: watch::Sender::new(InstancePhase::Open),
             tasks: Mutex::default(),
             connections: Mutex::default(),
@@ -148,7 +148,7 @@ impl Instance {
         let mut closing = pin!(self.until_closing());
         poll_fn(|context| {
             self.check_process()?;
-            let runtime = self.runtime.read_recursive();
+            let runtime = self.runtime.read();
             let Some(runtime) =
                 runtime.as_ref().filter(|_| closing.as_mut().poll(context).is_pending())
             else {

@@ -33,7 +33,7 @@ impl RetryBudget {
     }
 
     fn change(&self, next: impl FnMut(u32) -> Option<u32>) -> bool {
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 }
 

@@ -87,7 +87,7 @@ impl SubjectName {
 
     /// The topic of a subject `<topic>-key` or `<topic>-value` in the default context.
     pub(crate) fn topic(&self) -> Option<&str> {
-        let name = Some(self.name()).filter(|_| self.context.is_empty())?;
+        let name = self.context.is_empty().then_some(self.name())?;
         let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"))?;
         (!topic.is_empty() && !topic.starts_with('@')).then_some(topic)
     }

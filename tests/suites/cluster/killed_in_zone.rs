@@ -17,7 +17,6 @@ ottla_tests::on_both_routes!(
     flavor = "multi_thread",
     worker_threads = 2
 );
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn clients_go_on_in_their_zone_when_the_leader_of_their_partition_is_killed(
     route: Route,
 ) -> Result<()> {

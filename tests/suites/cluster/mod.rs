@@ -163,7 +163,6 @@ ottla_tests::on_both_routes!(
     flavor = "multi_thread",
     worker_threads = 2
 );
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn writes_resume_when_the_leader_or_a_broker_is_killed(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-kill")?;
@@ -204,7 +203,6 @@ ottla_tests::on_both_routes!(
     flavor = "multi_thread",
     worker_threads = 2
 );
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn everything_acknowledged_is_there_after_all_nodes_were_killed(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-power")?;
@@ -230,7 +228,6 @@ ottla_tests::on_both_routes!(
 );
 /// A broker that does not run for longer than its session lasts is refused when it goes on, and registers
 /// again.
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn nothing_is_lost_or_doubled_when_a_broker_freezes(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-freeze")?;
@@ -255,7 +252,6 @@ ottla_tests::on_both_routes!(
     flavor = "multi_thread",
     worker_threads = 2
 );
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn clients_do_not_notice_that_the_controllers_change(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-members")?;

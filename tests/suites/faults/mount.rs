@@ -98,7 +98,6 @@ async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
     hang_mount(Route::Object).await
 }
 
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn hang_mount(route: Route) -> Result<()> {
     let scratch = Scratch::new("f60")?;
     let server = Ottla::new(&scratch, "ottla")?

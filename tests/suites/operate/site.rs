@@ -114,7 +114,6 @@ impl Site {
     }
 
     /// Waits a minute for `doctor` to name this cause first, and then for the alerts. Returns the finding.
-    #[expect(clippy::print_stdout, reason = "the docs quote these times")]
     pub async fn expect(&self, cause: &str, alerts: &[&str]) -> Result<Value> {
         let began = Instant::now();
         let is_first =

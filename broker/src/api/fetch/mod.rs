@@ -99,7 +99,7 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
         }
         Err(_) => service.fetch(caller, channel, std::iter::empty(), &options),
     };
-    let request_memory = Some(memory).filter(|_| !fetch.may_wait());
+    let request_memory = (!fetch.may_wait()).then_some(memory);
     let isolation = options.isolation;
     Ok(PendingResponse::Response(Box::pin(async move {
         let fetched =

@@ -66,7 +66,7 @@ async fn commit(client: &mut Client, version: i16, epoch: i32, partition: i32) -
         .with_producer_id(producer.producer_id)
         .with_producer_epoch(producer.producer_epoch)
         .with_member_id(text("m"))
-        .with_generation_id(epoch)
+        .with_generation_id_or_member_epoch(epoch)
         .with_topics(vec![topic]);
     let code = client.call(version, &request).await.topics[0].partitions[0].error_code;
     let end = EndTxnRequest::default()

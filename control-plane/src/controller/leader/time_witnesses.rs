@@ -73,7 +73,7 @@ impl TimeWitnesses {
         let bucket = known.wait_for(Option::is_some).await.ok().and_then(|known| known.clone());
         let Some((store, kind)) = bucket.and_then(|bucket| Some((bucket.store, bucket.clock?)))
         else {
-            return std::future::pending().await;
+            match std::future::pending::<Infallible>().await {}
         };
         let mut gaps = self.clock.lock().gaps.subscribe();
         loop {

@@ -355,7 +355,7 @@ impl Keeper {
             return Err(ClaimFailure::Overtaken);
         }
         self.gate.proof.send_modify(|proof| {
-            proof.confirmed = Some(confirmed).filter(|_| !proof.is_over);
+            proof.confirmed = (!proof.is_over).then_some(confirmed);
             proof.claim = end.claim.as_ref().map(|claim| (claim.number, claim.holder));
             proof.answered = asked;
             proof.note_duration(confirmed.began.elapsed() * 2);

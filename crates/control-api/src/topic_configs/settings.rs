@@ -146,7 +146,7 @@ impl TopicSettings {
             schema_validation: SchemaValidation::parse(text(SCHEMA_VALIDATION)),
             is_deletable,
             is_mirrored: set(MirrorConfigs::LINK).is_some(),
-            retention: Some(retention).filter(|_| is_limited && is_deletable),
+            retention: (is_limited && is_deletable).then_some(retention),
             segment_ms: number("segment.ms"),
             segment_bytes: number("segment.bytes").unsigned_abs(),
             codec: match text("compression.type") {

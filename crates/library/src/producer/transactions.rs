@@ -110,7 +110,7 @@ impl Producer {
             .with_group_id(group_id(&consumer.member.group))
             .with_producer_id(self.identity.id.0.into())
             .with_producer_epoch(self.identity.epoch.0)
-            .with_generation_id(epoch)
+            .with_generation_id_or_member_epoch(epoch)
             .with_member_id(consumer.member.id.clone())
             .with_topics(topics);
         let response = consumer.coordinator.call(TXN_OFFSET_COMMIT_VERSION, &request).await?;

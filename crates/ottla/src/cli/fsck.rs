@@ -93,7 +93,8 @@ async fn check_and_repair(
     {
         return Err(failure);
     }
-    crate::exit::report(&failure);
+    // The repair decides the exit code.
+    let _ = crate::exit::report(&failure);
     confirm_loss(access, args, findings.lost_records())?;
     print(&repair_text(with_progress(repair(access, damaged, &findings.unsound)).await?))?;
     let left = findings.unrepairable();

@@ -37,7 +37,7 @@ impl StoredSchema {
     }
 
     pub fn encode(&self) -> Bytes {
-        [&[LZ4_JSON], &*lz4_flex::compress_prepend_size(&self.json())].concat().into()
+        [&[LZ4_JSON], &*lz4_flex::block::compress_prepend_size(&self.json())].concat().into()
     }
 
     pub fn decode(document: &DocumentEntry) -> RegistryResult<Self> {
@@ -47,8 +47,10 @@ impl StoredSchema {
     fn read(value: &[u8]) -> Option<Self> {
         let (length, block) = value.strip_prefix(&[LZ4_JSON])?.split_first_chunk()?;
         let length = Some(u32::from_le_bytes(*length) as usize);
-        let json =
-            lz4_flex::decompress(block, length.filter(|length| *length <= STORED_BYTES_MAX)?);
+        let json = lz4_flex::block::decompress(
+            block,
+            length.filter(|length| *length <= STORED_BYTES_MAX)?,
+        );
         let stored: SchemaWithGuid<SchemaContent> = serde_json::from_slice(&json.ok()?).ok()?;
         Some(Self { guid: stored.guid.parse().ok()?, content: stored.content })
     }

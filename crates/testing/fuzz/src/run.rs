@@ -83,13 +83,20 @@ pub fn run(target: &Target, seed: u64, time: Duration) -> Result<Report> {
     }
 }
 
+/// The bytes that this thread has ever requested from the allocator.
+fn allocated_by_thread() -> Result<u64> {
+    let counter = thread::allocatedp::read().map_err(|error| anyhow!("jemalloc: {error}"))?;
+    // SAFETY: jemalloc's data of this thread are live, because no destructor of a thread-local value calls this.
+    Ok(unsafe { counter.get() })
+}
+
 impl Report {
     /// Returns the target's verdict on `input`, or an error when the input broke a rule.
     fn measure(&mut self, target: &Target, input: &[u8]) -> Result<Verdict> {
-        let allocated = thread::allocatedp::read().map_err(|error| anyhow!("jemalloc: {error}"))?;
-        let (bytes_before, time_before) = (allocated.get(), processor_time());
+        let bytes_before = allocated_by_thread()?;
+        let time_before = processor_time();
         let read = catch_unwind(AssertUnwindSafe(|| (target.read)(input)));
-        let bytes = allocated.get() - bytes_before;
+        let bytes = allocated_by_thread()? - bytes_before;
         let time = processor_time().saturating_sub(time_before);
         self.inputs += 1;
         self.allocated_max = self.allocated_max.max(bytes);

@@ -1,4 +1,4 @@
-//! The versions of Kafka 4.4.0 that `kafka-protocol` lacks, from their published schemas.
+//! The versions of Kafka 4.4.0 that Ottla maps to the previous ones, from their published schemas.
 
 use super::LayoutPart::{self, Added, AddedText, Fixed, List, Numbers, RemovedText};
 use super::{

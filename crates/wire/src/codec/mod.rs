@@ -1,6 +1,6 @@
 //! Encodes and decodes messages in every served version.
 //!
-//! `kafka-protocol` lacks the newest version of some messages. Such a message uses the struct of its previous version,
+//! Ottla can serve a version before `kafka-protocol` has it. Such a message uses the struct of its previous version,
 //! which holds each added field among its unknown tagged fields. This module moves those fields to and from their places
 //! on the wire. So an API has one handler, and a row of `layouts` can go when the library has its version.
 

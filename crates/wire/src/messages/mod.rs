@@ -1,4 +1,4 @@
-//! The messages of the APIs that `kafka-protocol` lacks altogether, from the published schemas of Kafka 4.4.0.
+//! The messages of the APIs that Ottla declares itself, from the published schemas of Kafka 4.4.0.
 //!
 //! They have that crate's traits, so brokers and clients treat them like its own. [`crate::codec`] adds newer versions to
 //! the messages that it has.
@@ -15,7 +15,7 @@ use self::declare::{api_messages, structures};
 pub use self::streams::*;
 
 /// No controller has the id.
-pub const CONTROLLER_ID_NOT_REGISTERED: ResponseError = ResponseError::Unknown(136);
+pub const CONTROLLER_ID_NOT_REGISTERED: ResponseError = ResponseError::ControllerIdNotRegistered;
 
 api_messages!(
     UnregisterController,

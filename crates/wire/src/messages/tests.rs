@@ -53,7 +53,7 @@ fn of_java<Q: Request<Response: Debug> + Debug>(version: i16) -> (Q, Q::Response
 fn assert_strings_name_their_fields(message: &impl Debug) {
     let shown = format!("{message:?}");
     let pieces: Vec<&str> = shown.split('"').collect();
-    for pair in pieces.chunks_exact(2) {
+    for pair in pieces.as_chunks::<2>().0 {
         let field = pair[0].rsplit_once(": ").unwrap().0.rsplit(' ').next().unwrap();
         assert_eq!(field.replace('_', ""), pair[1].to_lowercase(), "{shown}");
     }

@@ -91,7 +91,7 @@ async fn echo(socket: Socket) -> Option<()> {
 }
 
 fn no_proxy() -> Matcher {
-    Matcher::builder().build()
+    Matcher::builder().build_lossy()
 }
 
 #[tokio::test]
@@ -135,8 +135,8 @@ async fn the_usual_client_serves_proxies_and_redirects() {
     let body = Bytes::from_static(b"records");
     let proxy = || Matcher::builder().https("http://127.0.0.1:1");
     for (proxies, path, status) in [
-        (proxy().build(), "/", OF_USUAL_CLIENT),
-        (proxy().no("localhost").build(), "/", 200),
+        (proxy().build_lossy(), "/", OF_USUAL_CLIENT),
+        (proxy().no("localhost").build_lossy(), "/", 200),
         (no_proxy(), "/moved", OF_USUAL_CLIENT),
     ] {
         let response = server.client(proxies).call(server.request("localhost", path, &body)).await;

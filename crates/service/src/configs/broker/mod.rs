@@ -90,7 +90,7 @@ pub fn describe(
             source,
             inherited: is_live.then_some(default),
             // All brokers together show no default among the synonyms.
-            name_of_brokers: Some(config.name).filter(|_| !name.is_empty()),
+            name_of_brokers: (!name.is_empty()).then_some(config.name),
             value_type: config.value_type,
             documentation: config.doc,
         }

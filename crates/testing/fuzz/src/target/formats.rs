@@ -306,8 +306,8 @@ fn read_command(bytes: &[u8]) -> Verdict {
 
 /// A key with its length before it, and a value.
 fn state(_: &Random) -> Inputs {
-    let pair = |pair: &[Vec<u8>]| [&[pair[0].len() as u8][..], &pair[0], &pair[1]].concat();
-    Ok(parts("state")?.chunks_exact(2).map(pair).collect())
+    let pair = |pair: &[Vec<u8>; 2]| [&[pair[0].len() as u8][..], &pair[0], &pair[1]].concat();
+    Ok(parts("state")?.as_chunks::<2>().0.iter().map(pair).collect())
 }
 
 fn read_state(bytes: &[u8]) -> Verdict {

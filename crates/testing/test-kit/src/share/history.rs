@@ -179,7 +179,7 @@ fn check_end(
     let is_due = |letter: &KeyedRecord| {
         let count = match header(letter, "message").contains("rejected") {
             true => last.filter(|last| last.may_have(REJECT)).map(|last| last.count),
-            false => Some(DELIVERY_LIMIT).filter(|_| !accepted.is_some_and(SeenDelivery::was_held)),
+            false => (!accepted.is_some_and(SeenDelivery::was_held)).then_some(DELIVERY_LIMIT),
         };
         count.is_some_and(|count| count.to_string() == header(letter, "delivery.count"))
     };

@@ -52,11 +52,10 @@ impl World {
         self.client().set_idle(true);
         let mut expected = Vec::new();
         let mut ends = Vec::new();
-        for position in self.layout.first_broker()..self.servers.len() {
+        for (position, broker) in self.servers.iter().enumerate().skip(self.layout.first_broker()) {
             let words: Vec<String> =
                 (0..WORDS).map(|number| format!("broker{position}.word{number}")).collect();
             expected.extend(words.clone());
-            let broker = &self.servers[position];
             let service = broker.node().and_then(|node| node.service().cloned());
             let (done, end) = oneshot::channel();
             broker.spawn(append_all(service.ok_or("a broker does not run")?, words, done));

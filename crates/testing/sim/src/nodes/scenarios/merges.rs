@@ -326,7 +326,7 @@ pub(super) fn without_purges(found: QueryResult) -> QueryResult {
 
 /// Gives each indexed extent the list of its neighbour.
 pub(super) fn with_lists_exchanged(mut commit: CommitOutput) -> CommandBody {
-    for pair in commit.output.extents.chunks_exact_mut(2) {
+    for pair in commit.output.extents.as_chunks_mut::<2>().0 {
         let first = pair[0].position;
         pair[0].position = std::mem::replace(&mut pair[1].position, first);
     }
