@@ -43,8 +43,25 @@ pub fn compress(codec: Compression, level: Option<i32>, plain: Vec<u8>) -> io::R
                 Vec::new(),
             );
             out.write_all(&plain)?;
+            // Otherwise a frame of one block gets the optional content size, which Kafka omits.
+            out.flush()?;
             Ok(out.finish()?)
         }
         Compression::Zstd => zstd::bulk::compress(&plain, level.unwrap_or(0).min(ZSTD_LEVEL_MAX)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_lz4_frame_of_any_length_has_the_header_that_kafka_writes() {
+        // The magic, independent blocks without options, 64 KiB per block, the header's checksum.
+        let header = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
+        for length in [0, 1, 64 << 10, 200 << 10] {
+            let packed = compress(Compression::Lz4, None, vec![7; length]).unwrap();
+            assert_eq!(packed[..header.len()], header, "{length} bytes");
+        }
     }
 }

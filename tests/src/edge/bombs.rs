@@ -86,6 +86,8 @@ fn lz4(plain: &[u8]) -> Result<Vec<u8>> {
     let info = FrameInfo::new().block_size(BlockSize::Max4MB).block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
     encoder.write_all(plain)?;
+    // Keeps the content size out of the header.
+    encoder.flush()?;
     Ok(encoder.finish()?)
 }
 
