@@ -284,10 +284,29 @@ pub async fn configs(
     client: &mut ClusterClient,
     name: &str,
 ) -> Result<BTreeMap<String, TopicConfigValue>, Failure> {
+    describe_configs(client, name, None).await
+}
+
+/// The value of one config of a topic. Brokers show some configs only when asked by name.
+pub async fn config_value(
+    client: &mut ClusterClient,
+    name: &str,
+    key: &'static str,
+) -> Result<Option<String>, Failure> {
+    let keys = vec![StrBytes::from_static_str(key)];
+    let mut configs = describe_configs(client, name, Some(keys)).await?;
+    Ok(configs.remove(key).and_then(|config| config.value))
+}
+
+async fn describe_configs(
+    client: &mut ClusterClient,
+    name: &str,
+    keys: Option<Vec<StrBytes>>,
+) -> Result<BTreeMap<String, TopicConfigValue>, Failure> {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_name(StrBytes::from_string(name.to_owned()))
-        .with_configuration_keys(None);
+        .with_configuration_keys(keys);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let mut configs = BTreeMap::new();
     for result in client.read(DESCRIBE_CONFIGS_VERSION, &request).await?.results {

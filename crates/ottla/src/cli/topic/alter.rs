@@ -10,7 +10,9 @@ use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::streams_groups::groups_depending_on;
 use ottla_client::topic_changes::{grow_topic, set_topic_configs, without_unit};
-use ottla_client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
+use ottla_client::topics::{
+    TopicConfigValue, TopicPlacement, config_value, configs, describe_command,
+};
 use ottla_control_api::MirrorConfigs;
 use serde::Serialize;
 
@@ -150,12 +152,12 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
         configs: altered(name, &present, wanted)?,
         partition_count: PartitionGrowth { before, after: args.partitions.unwrap_or(before) },
     };
-    let link = present.get(MirrorConfigs::LINK).and_then(|config| config.value.as_deref());
+    let link = config_value(&mut client, name, MirrorConfigs::LINK).await?;
     if let Some(link) = link.filter(|link| !link.is_empty() && !alteration.configs.is_empty()) {
         print_error(&format!(
             "warning: {name} is a mirror, and within seconds link {} undoes the change of each config \
              that its source has; change those at the source",
-            printable(link)
+            printable(&link)
         ));
     }
     alteration.run(&mut client, "alter", name, args.dry_run, args.node.output).await
