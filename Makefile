@@ -6,7 +6,8 @@ RELEASE_BINARY := target/release/ottla
 PACKAGED_BINARY := $(if $(filter 0,$(RELEASE)),target/debug/ottla,$(RELEASE_BINARY))
 PACKAGED_BUILD := $(if $(filter 0,$(RELEASE)),,build)
 # The same for the C library, on which the packages of other languages are built.
-PACKAGED_LIBRARY := $(if $(filter 0,$(RELEASE)),target/debug/deps,target/release)/libottla_c.so
+TESTED_LIBRARY = $(shell ls -t target/debug/build/ottla-c/*/out/libottla_c.so | head -n 1)
+PACKAGED_LIBRARY = $(if $(filter 0,$(RELEASE)),$(TESTED_LIBRARY),target/release/libottla_c.so)
 PACKAGED_LIBRARY_BUILD := $(if $(filter 0,$(RELEASE)),,library)
 # Cargo compiles a dependency again for each set of features. With --workspace, the server and all tests have the same set.
 # OPTIMISED=1 gives a target the build of `make test`, which is quicker to run and slower to compile.

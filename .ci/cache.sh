@@ -25,7 +25,7 @@ case ${1:-} in
     mkdir -p "$(dirname "$archive")"
     trap 'rm -f "$archive.$$"' EXIT
     # Cargo compares the times of files, whose fractions only this format keeps.
-    printf '%s\n' {target/debug,.tools/rskafka/debug}/{.fingerprint/*,build/*,deps/lib*} |
+    printf '%s\n' {target/debug,.tools/rskafka/debug}/build/* |
       grep -vE 'ottla|client-rskafka|kafka-tests' | tar --format=posix -cf "$archive.$$" --files-from=-
     mv "$archive.$$" "$archive"
     echo "$key" >"$archive.key"

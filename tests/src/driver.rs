@@ -326,14 +326,10 @@ impl Client {
     }
 }
 
-/// Cargo builds it with the suites, beside them: `target/<profile>/client-rdkafka`.
+/// Cargo builds it with the suites: `target/<profile>/client-rdkafka`.
 fn rdkafka_driver() -> Result<PathBuf> {
-    let suite = std::env::current_exe()?;
-    let driver = suite
-        .parent()
-        .and_then(|deps| deps.parent())
-        .map(|profile| profile.join("client-rdkafka"))
-        .unwrap_or_default();
+    let profile = if cfg!(debug_assertions) { "debug" } else { "release" };
+    let driver = root().join("target").join(profile).join("client-rdkafka");
     ensure!(
         driver.exists(),
         "{} is missing: cargo test -p ottla-tests builds it",

@@ -80,7 +80,7 @@ version_of() {
     kubernetes) echo "$KUBERNETES_PACKAGES" ;;
     minio) echo "$MINIO_VERSION" ;;
     console) checksum tests/console/package*.json ;;
-    monitoring) echo "$ROTEL_VERSION $(checksum tests/monitoring/requirements.txt)" ;;
+    monitoring) echo "$ROTEL_VERSION $ROTEL_PYTHON $(checksum tests/monitoring/requirements.txt)" ;;
     kcat | promtool | prometheus | chromium | valgrind | pkg-config) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
@@ -539,10 +539,15 @@ install_monitoring() {
   need_python
   python3 -m venv --clear "$tools/monitoring"
   pip_of monitoring install --no-compile -r tests/monitoring/requirements.txt
-  # The tests use only the program in Rotel's wheel, and no wheel names a later Python.
-  pip_of monitoring install --no-compile --no-deps --only-binary :all: --python-version 3.13 \
-    --target "$tools/monitoring/rotel" "rotel==$ROTEL_VERSION"
-  ln -s "$tools/monitoring/rotel/rotel/rotel-agent" "$tools/monitoring/bin/"
+  # The program in Rotel's wheel links the library of a Python that is older than the project's.
+  local to=$tools/monitoring/rotel
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$to/python" "python=$ROTEL_PYTHON"
+  pip_of monitoring install --no-compile --no-deps --only-binary :all: --python-version "$ROTEL_PYTHON" \
+    --target "$to" "rotel==$ROTEL_VERSION"
+  ln -s python/lib "$to/libraries"
+  wrap rotel-agent "$to" rotel/rotel-agent
+  "$tools/bin/rotel-agent" --version
 }
 
 rsyslog_has_kafka() {
