@@ -48,8 +48,10 @@ const PAUSE_MS_MAX: u64 = 2_000;
 /// The timestamps of the first producer are ahead by less than this. Far later ones would keep records, and their
 /// objects, beyond the time at which the bucket must be clean.
 const SECONDS_AHEAD_MAX: u64 = 10;
-/// The age of old timestamps: twice the bound of the group's hold, which must therefore count from their arrival.
-const BACKFILL_MS: i64 = 20 * 86_400_000;
+/// The age of old timestamps in a run without expiry: within the default retention.
+const BACKFILL_MS: i64 = 3_600_000;
+/// Their age in a run with expiry: twice the bound of the group's hold, which must therefore count from their arrival.
+const HELD_BACKFILL_MS: i64 = 20 * 86_400_000;
 /// The shortest value of a large batch, in bytes, and the longest.
 const LARGE_BYTES_MIN: u64 = 20 << 10;
 const LARGE_BYTES_MAX: u64 = 200 << 10;
@@ -276,7 +278,8 @@ impl Producer {
     /// always the last one.
     fn timestamp(&self, number: u64) -> TimestampMs {
         if self.kind == ProducerKind::Plain && self.client.has_old_timestamps() {
-            return TimestampMs(self.client.clock.now().0 - BACKFILL_MS);
+            let age_ms = if self.client.has_retention() { HELD_BACKFILL_MS } else { BACKFILL_MS };
+            return TimestampMs(self.client.clock.now().0 - age_ms);
         }
         let is_ahead = self.id.is_multiple_of(NEXT_PRODUCER);
         let seconds_ahead = if is_ahead { number % SECONDS_AHEAD_MAX } else { 0 };
