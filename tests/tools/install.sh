@@ -218,7 +218,7 @@ install_go() {
 }
 
 # The binary from which the upgrade test starts, without optimisation. All checkouts of a machine share one build.
-# With this checkout's profiles and build folder, it reuses the third-party crates of `make test`.
+# With this checkout's profiles and build folder, it reuses the third-party crates whose versions `make test` shares.
 install_last_release() {
   local to=$tools/last-release cached=${XDG_CACHE_HOME:-$HOME/.cache}/ottla-ci/release-$LAST_RELEASE
   rm -rf "$to"
@@ -227,7 +227,8 @@ install_last_release() {
     need_cargo
     git archive "$LAST_RELEASE" | tar -x -C "$to/source" ||
       give_up "this checkout lacks commit $LAST_RELEASE" "run git fetch --unshallow"
-    { git show "$LAST_RELEASE:Cargo.toml" | sed '/^\[profile/,$d' && sed -n '/^\[profile/,$p' Cargo.toml; } >"$to/source/Cargo.toml"
+    # A later compiler finds more to deny in the old source.
+    { git show "$LAST_RELEASE:Cargo.toml" | sed -e '/^\[profile/,$d' -e 's/= "deny"$/= "warn"/' && sed -n '/^\[profile/,$p' Cargo.toml; } >"$to/source/Cargo.toml"
     OTTLA_COMMIT=${LAST_RELEASE:0:7} CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false CARGO_BUILD_BUILD_DIR=$PWD/target \
       cargo build --locked --workspace --bin ottla --manifest-path "$to/source/Cargo.toml" --target-dir "$to/source/target"
     cp "$to/source/target/debug/ottla" "$cached.$$"
