@@ -548,7 +548,8 @@ install_monitoring() {
     --target "$to" "rotel==$ROTEL_VERSION"
   ln -s python/lib "$to/libraries"
   wrap rotel-agent "$to" rotel/rotel-agent
-  "$tools/bin/rotel-agent" --version
+  mv "$tools/bin/rotel-agent" "$tools/monitoring/bin/"
+  "$tools/monitoring/bin/rotel-agent" --version
 }
 
 rsyslog_has_kafka() {

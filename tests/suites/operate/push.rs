@@ -80,7 +80,7 @@ async fn start_collector(
     grpc: &str,
 ) -> Result<Process> {
     topic::create(&node.bootstrap(), "otlp_metrics", 1).await?;
-    let mut collector = Command::new(tool("bin/rotel-agent")?);
+    let mut collector = Command::new(tool("monitoring/bin/rotel-agent")?);
     collector.args([
         "start",
         "--otlp-http-endpoint",
