@@ -74,6 +74,7 @@ pub mod semantics;
 mod share;
 pub mod size;
 mod storage;
+mod stored_bytes;
 mod survey;
 mod sweep;
 pub mod tables;

@@ -197,10 +197,7 @@ impl State {
         let infos = topics.map(|topic| (topic.info().name.as_str(), topic));
         let ids = self.transactions.after(None);
         match measure {
-            Measure::StoredBytes => sum(infos.map(|(name, topic)| {
-                let bytes = topic.partitions().map(|(_, partition)| partition.extents().bytes());
-                (name, HeldAmount { count: bytes.sum(), bytes: 0 })
-            })),
+            Measure::StoredBytes => self.stored_bytes_by_namespace(),
             Measure::Partitions => {
                 sum(infos.map(|(name, topic)| (name, partitions(topic.info().partitions))))
             }
@@ -351,7 +348,7 @@ fn security_entry(entry: &SecurityEntry) -> HeldAmount {
 }
 
 /// Sums amounts by the namespaces of their stored names.
-fn sum<'a>(
+pub(crate) fn sum<'a>(
     amounts: impl Iterator<Item = (&'a str, HeldAmount)>,
 ) -> BTreeMap<NamespaceName, HeldAmount> {
     let mut by_prefix: BTreeMap<&str, HeldAmount> = BTreeMap::new();
