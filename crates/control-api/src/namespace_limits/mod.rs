@@ -64,13 +64,15 @@ pub enum NamespaceLimit {
     MetadataPercent,
     /// The bytes of its subjects and schemas.
     SchemaBytes,
+    /// The time that each broker spends on its requests, in percent of one thread.
+    RequestPercent,
 }
 
 impl NamespaceLimit {
     /// All of them, the hard ones first.
     pub fn all() -> impl Iterator<Item = Self> {
         let hard = NamespaceMeasure::ALL.map(Self::Hard).into_iter();
-        hard.chain([Self::SchemaBytes, Self::MetadataPercent])
+        hard.chain([Self::SchemaBytes, Self::MetadataPercent, Self::RequestPercent])
             .chain(RecordFlow::ALL.map(Self::Guaranteed))
             .chain(NamespaceMeasure::ALL.map(Self::Soft))
     }
@@ -96,6 +98,9 @@ impl NamespaceLimit {
             }
             Self::MetadataPercent => "Its share of each bounded table of the cluster's metadata.",
             Self::SchemaBytes => "The bytes of its subjects and schemas in the registry.",
+            Self::RequestPercent => {
+                "The time that each broker spends on its requests, in percent of one thread."
+            }
         }
     }
 
@@ -118,6 +123,7 @@ impl NamespaceLimit {
             }
             Self::MetadataPercent => NameParts { prefix: "", rest: "metadata.percent" },
             Self::SchemaBytes => NameParts { prefix: "", rest: "schema.bytes" },
+            Self::RequestPercent => NameParts { prefix: "", rest: "request.percent" },
         }
     }
 
@@ -126,6 +132,7 @@ impl NamespaceLimit {
             Self::Hard(measure) if measure.is_rate() => RATE_MIN..=VALUE_MAX,
             Self::Guaranteed(_) => RATE_MIN..=VALUE_MAX,
             Self::MetadataPercent => 1..=100,
+            Self::RequestPercent => 1..=VALUE_MAX,
             _ => 0..=VALUE_MAX,
         }
     }
@@ -134,7 +141,7 @@ impl NamespaceLimit {
         match self {
             Self::Hard(measure) | Self::Soft(measure) => measure.counts_bytes(),
             Self::Guaranteed(_) | Self::SchemaBytes => true,
-            Self::MetadataPercent => false,
+            Self::MetadataPercent | Self::RequestPercent => false,
         }
     }
 
@@ -186,6 +193,7 @@ pub fn stored_value(name: &str, value: &str) -> Result<String, String> {
         let least = *limit.range().start();
         let expected = match limit {
             NamespaceLimit::MetadataPercent => "a whole number from 1 to 100".to_owned(),
+            NamespaceLimit::RequestPercent => "a whole number from 1 on, such as 50".to_owned(),
             _ if limit.counts_bytes() => {
                 format!("a whole number of bytes from {least} on, such as 500000, 10MB or 2GiB")
             }
