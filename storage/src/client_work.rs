@@ -1,7 +1,7 @@
 //! Work whose cost a client chooses: it runs off the serving threads, and counts against that client.
 //!
 //! A user runs one piece at a time, whatever its number of connections and addresses. It therefore uses at most one
-//! core, and waits only for itself unless many others are at work. The time of each piece is charged to its
+//! core, and waits only for itself unless many others are at work. The users of one namespace never have all workers. The time of each piece is charged to its
 //! `request_percentage`.
 
 use std::collections::BTreeMap;
@@ -15,6 +15,8 @@ use ottla_model::{ClientKey, Principal};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+
+use crate::fair_semaphore::FairSemaphore;
 
 /// The fewest users that work at once. Beyond the cores, the operating system shares the time between them.
 const WORKERS_MIN: usize = 8;
@@ -48,7 +50,7 @@ impl fmt::Debug for RequestTime {
 /// The turns of one broker.
 #[derive(Debug)]
 pub(crate) struct WorkTurns {
-    workers: Arc<Semaphore>,
+    workers: FairSemaphore,
     /// The turn of each user that works or waits, with the number of its pieces.
     users: Mutex<BTreeMap<ClientKey, (Arc<Semaphore>, usize)>>,
 }
@@ -56,7 +58,7 @@ pub(crate) struct WorkTurns {
 impl Default for WorkTurns {
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        Self { workers: Arc::new(Semaphore::new(cores.max(WORKERS_MIN))), users: Mutex::default() }
+        Self { workers: FairSemaphore::new(cores.max(WORKERS_MIN)), users: Mutex::default() }
     }
 }
 
@@ -94,7 +96,7 @@ impl WorkAccount {
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (piece, turn) = CountedPiece::new(self);
         let turn = turn.acquire_owned().await;
-        let worker = Arc::clone(&self.turns.workers).acquire_owned().await;
+        let worker = self.turns.workers.acquire(self.user).await;
         let time = self.time.clone();
         off_the_serving_threads(move || {
             let _held = (worker, turn, piece);

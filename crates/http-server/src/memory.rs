@@ -6,6 +6,7 @@ use bytes::Bytes;
 use ottla_model::ClientKey;
 use ottla_service::budgets::shown_as;
 use ottla_storage::budget::{Budget, MemoryScale, Reservation};
+use ottla_storage::limits::namespace_share;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -65,12 +66,17 @@ impl HttpMemory {
     }
 
     /// Waits while the client has unread responses beyond half of the budget, or any while the budget is exceeded. A
-    /// client that reads its responses never waits for one that does not.
+    /// client that reads its responses never waits for one that does not, unless both are in a namespace whose unread
+    /// responses exceed its share.
     pub(crate) async fn until_answers_read(&self, client: ClientKey) -> HttpResult<()> {
         let total = self.answers.total();
         let has_room = |unread: &BTreeMap<ClientKey, usize>| {
             let is_within = |own| own <= total / 2 && unread.values().sum::<usize>() <= total;
-            unread.get(&client).copied().is_none_or(is_within)
+            let has_namespace_room = client.of_namespace().is_none_or(|namespace| {
+                let own = unread.iter().filter(|(other, _)| other.tenant() == namespace);
+                own.map(|(_, bytes)| bytes).sum::<usize>() <= namespace_share(total)
+            });
+            has_namespace_room && unread.get(&client).copied().is_none_or(is_within)
         };
         if !has_room(&self.unread.borrow()) {
             let room = async { self.unread.subscribe().wait_for(has_room).await.is_ok() };

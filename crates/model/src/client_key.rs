@@ -12,13 +12,16 @@
 //! wait for each other. The principal alone was rejected as a key: a fleet of hosts with one user
 //! would have the share of one host.
 //!
+//! The administrator of a namespace can create any number of users. So a key also names its namespace, which has a share
+//! above those of its clients. `default` has none: its users are the operator's, and may be the whole cluster.
+//!
 //! Logs and responses have the full address.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use crate::Principal;
+use crate::{NamespaceName, Principal};
 
 /// The leading bits of an IPv6 address that name a host, unless a setting says otherwise.
 const IPV6_PREFIX_LENGTH_DEFAULT: u16 = 64;
@@ -36,6 +39,8 @@ pub struct ClientKey {
     address: IpAddr,
     /// A hash of the principal; 0 for none. Two principals with one hash only have one share.
     principal: u32,
+    /// A hash of the principal's namespace; 0 for `default`.
+    namespace: u32,
 }
 
 impl ClientKey {
@@ -66,18 +71,33 @@ impl ClientKey {
                 IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & network_bits))
             }
         };
-        Self { address, principal: 0 }
+        Self { address, principal: 0, namespace: 0 }
     }
 
     /// The key of a principal's clients at the same address.
     #[must_use]
     pub fn with_principal(self, principal: &Principal) -> Self {
         let mix = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(HASH_PRIME);
+        let namespace = match NamespaceName::prefix_in(principal.name()) {
+            "" => 0,
+            prefix => prefix.bytes().fold(HASH_BASIS, mix).max(1),
+        };
         let principal = match principal.is_anonymous() && principal.is_in_default() {
             true => 0,
             false => principal.as_str().bytes().fold(HASH_BASIS, mix),
         };
-        Self { principal, ..self }
+        Self { principal, namespace, ..self }
+    }
+
+    /// The key that all clients of its namespace have in common; `None` in `default`.
+    pub fn of_namespace(self) -> Option<Self> {
+        (self.namespace != 0).then_some(Self { namespace: self.namespace, ..Self::NONE })
+    }
+
+    /// The key of its namespace, or in `default` its own.
+    #[must_use]
+    pub fn tenant(self) -> Self {
+        self.of_namespace().unwrap_or(self)
     }
 }
 

@@ -7,7 +7,7 @@
 //! clients of its user that get the same one.
 //!
 //! Clients choose the keys of this table. So each user and address has a share of it, in which a new error replaces the
-//! one that was seen longest ago. In a full table, the largest share gives way.
+//! one that was seen longest ago. In a full table, the largest share of the largest namespace gives way.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -317,9 +317,15 @@ impl ErrorShares {
         if self.count < ERRORS_MAX && own < SHARE_MAX {
             return Some(());
         }
-        let (giver, _) = self.by_client.iter().max_by_key(|(owner, share)| {
+        let mut of_tenants: BTreeMap<ClientKey, usize> = BTreeMap::new();
+        for (owner, share) in &self.by_client {
+            *of_tenants.entry(owner.tenant()).or_default() += share.len();
+        }
+        let givers =
+            self.by_client.iter().filter(|(owner, _)| own < SHARE_MAX || **owner == client);
+        let (giver, _) = givers.max_by_key(|(owner, share)| {
             let silence = share.values().next().map(|history| now - history.last);
-            (share.len(), **owner == client, silence)
+            (of_tenants[&owner.tenant()], share.len(), **owner == client, silence)
         })?;
         let giver = *giver;
         let share = self.by_client.get_mut(&giver)?;

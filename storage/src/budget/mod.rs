@@ -20,6 +20,9 @@
 //! nothing gets one grant of any length. Otherwise, a share smaller than a legal frame would refuse
 //! that frame for ever.
 //!
+//! **Namespaces.** The clients of a namespace other than `default` hold three quarters at most, by
+//! the same rules. A waiter beyond that share blocks only its namespace.
+//!
 //! **Unfinished frames never deadlock.** Two frames that hold half of the budget each, and both
 //! need more, would wait for each other. Three rules prevent it:
 //!
@@ -27,7 +30,7 @@
 //! 2. Only the *oldest* unfinished frame goes beyond that, and before all other waiters. The bytes
 //!    it lacks are free, or held by finished frames, which release them without waiting for
 //!    anything.
-//! 3. A client's oldest frame is not held to the client's share.
+//! 3. A client's oldest frame is not held to the client's share, nor a namespace's to its share.
 //!
 //! So the oldest frame always completes, or its connection gives it up at a deadline. Then the next
 //! one is the oldest. The longest frame leaves a part of the budget to the others for this reason:
@@ -234,7 +237,10 @@ impl Budget {
             let mut behind = Bound::Unbounded;
             while !is_blocked && let Some((key, demand)) = state.next_waiter(behind) {
                 behind = Bound::Excluded(key);
-                let admission = match deferred_clients.contains(&demand.client) {
+                let is_behind = deferred_clients.contains(&demand.client)
+                    || (demand.frame.is_none()
+                        && deferred_clients.contains(&demand.client.tenant()));
+                let admission = match is_behind {
                     true => Admission::Deferred,
                     false => state.admission(&self.0.limits, demand),
                 };
@@ -246,7 +252,10 @@ impl Budget {
                     Admission::Blocking => is_blocked = true,
                     // A client's whole reservations keep their order. Its frames have their own.
                     Admission::Deferred if demand.frame.is_none() => {
-                        deferred_clients.insert(demand.client);
+                        if deferred_clients.insert(demand.client) {
+                            deferred_clients
+                                .extend(state.awaited_namespace(&self.0.limits, demand));
+                        }
                     }
                     Admission::Deferred => {}
                 }

@@ -8,6 +8,7 @@ use ottla_model::ClientKey;
 use tokio::sync::oneshot;
 
 use super::Reservation;
+use crate::limits::namespace_share;
 
 /// The bounds of a budget, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +27,8 @@ pub(super) struct BudgetState {
     unfinished: usize,
     /// Clients that hold bytes, send a frame, or wait.
     pub clients: BTreeMap<ClientKey, ClientUsage>,
+    /// The bytes and frames of each namespace other than `default` that has some.
+    pub namespaces: BTreeMap<ClientKey, ClientUsage>,
     /// Unfinished frames, oldest first.
     frames: BTreeSet<u64>,
     /// In the order in which waiters are served.
@@ -76,14 +79,9 @@ pub(super) enum Admission {
 
 impl BudgetState {
     pub(super) fn admission(&self, limits: &BudgetLimits, demand: Demand) -> Admission {
-        let Demand { client, bytes, frame } = demand;
+        let Demand { bytes, frame, .. } = demand;
         if !self.is_oldest(frame) {
-            let client = self.clients.get(&client);
-            let held = client.map_or(0, |client| client.held);
-            let is_clients_oldest = frame.is_some()
-                && client.and_then(|client| client.frames.first()) == frame.as_ref();
-            let is_within_share = held == 0 || held + bytes <= limits.client_max;
-            if !is_within_share && !is_clients_oldest {
+            if self.exceeds_client(limits, demand) || self.exceeds_namespace(limits, demand) {
                 return Admission::Deferred;
             }
             let unfinished_max = limits.total - limits.frame_max;
@@ -94,6 +92,37 @@ impl BudgetState {
         if self.used + bytes <= limits.total { Admission::Granted } else { Admission::Blocking }
     }
 
+    fn exceeds_client(&self, limits: &BudgetLimits, demand: Demand) -> bool {
+        let usage = self.clients.get(&demand.client);
+        usage.is_some_and(|usage| usage.exceeds(limits.client_max, demand))
+    }
+
+    fn exceeds_namespace(&self, limits: &BudgetLimits, demand: Demand) -> bool {
+        let usage = demand.client.of_namespace().and_then(|key| self.namespaces.get(&key));
+        let share = namespace_share(limits.total).max(limits.client_max);
+        usage.is_some_and(|usage| usage.exceeds(share, demand))
+    }
+
+    /// The namespace of a demand that waits for the share of that namespace, and for nothing of its own client.
+    pub(super) fn awaited_namespace(
+        &self,
+        limits: &BudgetLimits,
+        demand: Demand,
+    ) -> Option<ClientKey> {
+        let awaits = self.exceeds_namespace(limits, demand) && !self.exceeds_client(limits, demand);
+        demand.client.of_namespace().filter(|_| awaits)
+    }
+
+    /// Changes the usage of a client's namespace, if that has a share.
+    fn change_namespace(&mut self, client: ClientKey, change: impl FnOnce(&mut ClientUsage)) {
+        let Some(key) = client.of_namespace() else { return };
+        let usage = self.namespaces.entry(key).or_default();
+        change(usage);
+        if usage.is_idle() {
+            self.namespaces.remove(&key);
+        }
+    }
+
     /// Counts granted bytes.
     pub(super) fn add(&mut self, demand: Demand) {
         let Demand { client, bytes, frame } = demand;
@@ -102,6 +131,7 @@ impl BudgetState {
         // A grant of nothing leaves no entry: nobody would remove it.
         if bytes > 0 {
             self.clients.entry(client).or_default().held += bytes;
+            self.change_namespace(client, |usage| usage.held += bytes);
         }
     }
 
@@ -117,6 +147,7 @@ impl BudgetState {
         {
             *sum = sum.checked_sub(less).expect("I-BOUND: no more is released than was granted");
         }
+        self.change_namespace(client, |usage| usage.held -= bytes);
         self.forget_if_idle(client);
     }
 
@@ -125,11 +156,13 @@ impl BudgetState {
         let frame = self.next_number();
         self.frames.insert(frame);
         self.clients.entry(client).or_default().frames.insert(frame);
+        self.change_namespace(client, |usage| usage.frames.extend([frame]));
         frame
     }
 
     pub(super) fn remove_frame(&mut self, client: ClientKey, frame: u64) {
         self.frames.remove(&frame);
+        self.change_namespace(client, |usage| _ = usage.frames.remove(&frame));
         if let Some(usage) = self.clients.get_mut(&client) {
             usage.frames.remove(&frame);
         }
@@ -183,6 +216,7 @@ impl BudgetState {
 
     /// Whether a client has to wait behind the queue: it has waiters itself, or another client that is within its
     /// share has. A waiter beyond the share of its client holds up that client alone, with all its later waiters.
+    /// One beyond the share of its namespace holds up that namespace.
     pub(super) fn has_waiters_for(&self, limits: &BudgetLimits, client: ClientKey) -> bool {
         let mut deferred_clients = BTreeSet::new();
         self.queue.values().any(|Waiter { demand, .. }| {
@@ -191,6 +225,9 @@ impl BudgetState {
             }
             if deferred_clients.contains(&demand.client) {
                 return false;
+            }
+            if self.awaited_namespace(limits, *demand).is_some_and(|key| key == client.tenant()) {
+                return true;
             }
             let is_deferred = self.admission(limits, *demand) == Admission::Deferred;
             if is_deferred && demand.frame.is_none() {
@@ -218,6 +255,12 @@ impl BudgetState {
 }
 
 impl ClientUsage {
+    /// Whether a demand goes beyond this share. The first grant and the oldest frame never do.
+    fn exceeds(&self, share: usize, demand: Demand) -> bool {
+        let is_oldest = demand.frame.is_some() && self.frames.first() == demand.frame.as_ref();
+        self.held > 0 && self.held + demand.bytes > share && !is_oldest
+    }
+
     fn is_idle(&self) -> bool {
         self.held == 0 && self.waiters == 0 && self.frames.is_empty()
     }

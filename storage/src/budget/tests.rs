@@ -392,3 +392,29 @@ fn reserve_past_waiters(budget: &Budget, client: ClientKey, bytes: usize) -> Res
         Poll::Pending => panic!("held up by a client beyond its share"),
     }
 }
+
+fn user_of(namespace: &str, number: u8) -> ClientKey {
+    let namespace = ottla_model::NamespaceName::new(namespace).unwrap();
+    client(number)
+        .with_principal(&ottla_model::Principal::user(&format!("u{number}")).within(&namespace))
+}
+
+#[test]
+fn the_users_of_one_namespace_leave_a_quarter_to_others_and_keep_their_order() {
+    let budget = budget(100);
+    let mut held: Vec<_> =
+        (0..7).map(|user| reserve_now(&budget, user_of("red", user), 10)).collect();
+    let mut large = pin!(budget.reserve(user_of("red", 7), 20));
+    let mut small = pin!(budget.reserve(user_of("red", 8), 1));
+    assert!(poll(&mut large).is_pending() && poll(&mut small).is_pending());
+    assert!(budget.has_waiters_for(user_of("red", 0)), "its slow readers must give way");
+    assert!(!budget.has_waiters_for(user_of("blue", 0)));
+    drop(reserve_now(&budget, user_of("blue", 0), 25));
+    held.truncate(5);
+    assert!(poll(&mut large).is_ready() && poll(&mut small).is_ready());
+    drop(held);
+    assert!(budget.lock().namespaces.is_empty());
+    // The longest reservation still passes, and the clients of `default` can use all.
+    drop(reserve_now(&budget, user_of("red", 0), 100));
+    let _all: Vec<_> = (0..4).map(|number| reserve_now(&budget, client(number), 25)).collect();
+}

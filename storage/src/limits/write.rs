@@ -205,6 +205,12 @@ pub const BUDGET_BYTES_DEFAULT: usize = 256 << 20;
 /// A client address reserves at most one part in this many.
 pub const CLIENT_SHARE: usize = 4;
 
+/// The most that the clients of a namespace other than `default` hold together, of a budget or of some turns. The remaining
+/// quarter is enough for the largest share of another client.
+pub const fn namespace_share(total: usize) -> usize {
+    total - total / CLIENT_SHARE
+}
+
 /// The memory of a batch besides its bytes, until its outcome is sent: its parts in buffer and commit, ticket,
 /// reference counts. Measured near 400 bytes; rounded up generously, because allocators do.
 pub const BATCH_OVERHEAD_BYTES: usize = 1024;

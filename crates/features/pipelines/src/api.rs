@@ -5,7 +5,7 @@ use ottla_admin::api::{
     ApiCall, ApiError, ApiList, ApiResult, ListQuery, NoFields, StatusCode, UpTo,
 };
 use ottla_admin::api_operations;
-use ottla_service::Caller;
+use ottla_service::{Caller, FairSemaphore};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +47,9 @@ api_operations! {
     "POST /v1/pipeline-discard", Namespace, Operate("DiscardInstances") => self::discard_instances
         as DISCARD_INSTANCES: InstanceDiscard => FailedHandled;
 }
+
+/// The turns of retries and discards, which bound the memory of their scans.
+pub(crate) struct HandlingTurns(pub FairSemaphore);
 
 /// One pipeline.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -173,6 +176,7 @@ async fn retry_instances(call: &ApiCall, retry: InstanceRetry) -> ApiResult<Fail
     let InstanceRetry { pipeline, instance, from_stage, cursor } = retry;
     let selection = FailedSelection { instance, from_stage, cursor };
     let (pipelines, caller) = pipelines_of(call)?;
+    let _turn = call.state::<HandlingTurns>().0.acquire(call.key()).await;
     Ok(Box::pin(pipelines.retry(&caller, &pipeline, &selection)).await?)
 }
 
@@ -180,6 +184,7 @@ async fn discard_instances(call: &ApiCall, discard: InstanceDiscard) -> ApiResul
     let InstanceDiscard { pipeline, instance, cursor } = discard;
     let selection = FailedSelection { instance, from_stage: None, cursor };
     let (pipelines, caller) = pipelines_of(call)?;
+    let _turn = call.state::<HandlingTurns>().0.acquire(call.key()).await;
     Ok(Box::pin(pipelines.discard(&caller, &pipeline, &selection)).await?)
 }
 

@@ -8,10 +8,12 @@ use ottla_jobs::JobKind;
 use ottla_monitor::observer::ObservedFeature;
 use ottla_node::{Feature, JobSurroundings, OptionsError};
 use ottla_object_io::StoreUrl;
+use ottla_service::FairSemaphore;
 
-use crate::api::OPERATIONS;
+use crate::api::{HandlingTurns, OPERATIONS};
 use crate::dependents::dependents;
 use crate::engine::pipeline_job;
+use crate::limits::HANDLING_TURNS;
 use crate::observer::ObservedPipelines;
 
 #[derive(Debug)]
@@ -26,7 +28,7 @@ impl Feature for PipelineFeature {
     fn admin(&self) -> AdminFeature {
         AdminFeature {
             operations: OPERATIONS,
-            state: None,
+            state: Some(Arc::new(HandlingTurns(FairSemaphore::new(HANDLING_TURNS)))),
             topic_dependents: Some(|call, used| Box::pin(dependents(call, used))),
             console_files: console_files!["graph.js", "pages/instances.js", "pages/pipelines.js"],
             console_entries: &[ConsoleEntry {

@@ -23,9 +23,8 @@ use std::time::Duration;
 use ottla_env::delay;
 use ottla_model::{AppliedIndex, NamespaceName};
 use ottla_schemas::framing::RecordPart;
-use ottla_service::{Caller, RegistryScope, Service, TopicKey};
+use ottla_service::{Caller, FairSemaphore, RegistryScope, Service, TopicKey};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use self::delete::SchemaDeletion;
@@ -51,8 +50,8 @@ struct RegistryParts {
     cache: SchemaCache,
     archived: Mutex<ArchivedRevision>,
     /// Held from the read of the last id to the commit, so that the registrations of one broker do not conflict.
-    id_turn: tokio::sync::Mutex<()>,
-    list_turns: Semaphore,
+    id_turn: FairSemaphore,
+    list_turns: FairSemaphore,
 }
 
 /// A revision that the archive has, with all before it. After a loss, revisions are used again.
@@ -77,8 +76,8 @@ impl Registry {
             service,
             cache: SchemaCache::default(),
             archived: Mutex::new(ArchivedRevision { losses: 0, revision: AppliedIndex(0) }),
-            id_turn: tokio::sync::Mutex::default(),
-            list_turns: Semaphore::new(LIST_TURNS),
+            id_turn: FairSemaphore::new(1),
+            list_turns: FairSemaphore::new(LIST_TURNS),
         }))
     }
 

@@ -34,7 +34,7 @@ impl RegistryCall<'_> {
         prefix: &SubjectPrefix,
         visibility: Visibility,
     ) -> RegistryResult<Vec<SubjectName>> {
-        let _turn = self.parts.list_turns.acquire().await;
+        let _turn = self.parts.list_turns.acquire(self.caller.key()).await;
         let versions = self.begin().versions_with_prefix(prefix).await?;
         let subjects = versions.chunk_by(|left, right| left.subject == right.subject);
         let shown = subjects
@@ -127,7 +127,7 @@ impl RegistryCall<'_> {
 
     /// Versions of many subjects with their schemas.
     pub async fn schemas(&self, listing: &SchemaListing) -> RegistryResult<Vec<SubjectVersion>> {
-        let _turn = self.parts.list_turns.acquire().await;
+        let _turn = self.parts.list_turns.acquire(self.caller.key()).await;
         let transaction = &mut self.begin();
         let mut versions = transaction.versions_with_prefix(&listing.prefix).await?;
         versions.retain(|version| listing.visibility.shows(version.value.deleted));

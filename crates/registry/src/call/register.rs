@@ -163,7 +163,7 @@ impl RegistryCall<'_> {
         let encoded = schema.encode();
         let bytes = encoded.len();
         check_room(subject, versions, bytes)?;
-        let turn = self.parts.id_turn.lock().await;
+        let turn = self.parts.id_turn.acquire(self.caller.key()).await;
         let id = match id {
             PlannedId::Existing(id) => id,
             PlannedId::Imported(_) | PlannedId::Next => {

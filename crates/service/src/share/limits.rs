@@ -59,6 +59,9 @@ pub const LETTERS_BYTES: usize = 1 << 20;
 /// The partitions whose dead letters are written concurrently.
 pub const LETTER_WRITES: usize = 8;
 
+/// The partitions of one namespace in a round of dead letters. Other namespaces wait for that many writes at most.
+pub const LETTER_PARTITIONS_PER_TURN: usize = 8 * LETTER_WRITES;
+
 /// The longest decompressed batch whose records are copied into dead letters. One is in memory at a time.
 pub const LETTER_SOURCE_BYTES_MAX: usize = ottla_wire::limits::DECOMPRESSED_BYTES_ANY_RATIO;
 

@@ -88,7 +88,8 @@ impl ClientValues {
         let (mut of_all, mut of_address, mut same_address) = (0, 0, 0);
         for known in clients.values() {
             of_all += known.bytes;
-            if known.report.key == report.key {
+            // All users of a namespace have one share, because its administrator can create more.
+            if known.report.key.tenant() == report.key.tenant() {
                 of_address += known.bytes;
                 same_address += 1;
             }

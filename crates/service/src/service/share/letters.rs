@@ -20,6 +20,7 @@ use ottla_storage::read::ReadError;
 use tokio::sync::Mutex;
 
 use super::letter_batch::{LetterBatch, LetterOrigin, Omission};
+use super::letter_turns::LetterTurns;
 use crate::client_errors::{ClientErrorKey, ErrorPersistence, ErrorResource};
 use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{
@@ -89,21 +90,16 @@ impl Service {
 
     /// Never returns.
     pub(super) async fn write_dead_letters(&self) {
-        let groups = &self.context.groups;
+        let mut turns = LetterTurns::default();
         loop {
-            let configs = groups.configs().stored();
-            let mut rest = configs.letter_groups().peekable();
             let mut has_stored = false;
-            while rest.peek().is_some() {
-                let coordinators = groups.coordinators();
-                let is_own = |id: &GroupId| {
-                    coordinators.of(id).is_ok_and(|one| one.author.broker == groups.own())
-                };
-                let mut own: Vec<_> =
-                    rest.by_ref().take(LETTER_GROUPS_PER_QUERY).filter(is_own).collect();
-                own.sort();
-                has_stored |= self.write_all_letters(own).await;
-                tokio::task::yield_now().await;
+            for (groups, mut after) in
+                std::mem::take(&mut turns).next_round(self.own_letter_groups().await)
+            {
+                for some in groups.chunks(LETTER_GROUPS_PER_QUERY) {
+                    has_stored |=
+                        self.write_all_letters(some.to_vec(), after.take(), &mut turns).await;
+                }
             }
             if !has_stored {
                 ottla_env::delay(LETTERS_INTERVAL).await;
@@ -111,15 +107,43 @@ impl Service {
         }
     }
 
-    /// Writes one batch for each partition of these groups. Returns whether any was stored.
-    async fn write_all_letters(&self, mut groups: Vec<GroupId>) -> bool {
-        let (mut after, mut has_stored, decompression) = (None, false, &Mutex::new(()));
+    /// The groups with a dead-letter topic that this broker coordinates, in order.
+    async fn own_letter_groups(&self) -> Vec<GroupId> {
+        let groups = &self.context.groups;
+        let configs = groups.configs().stored();
+        let mut rest = configs.letter_groups().peekable();
+        let mut own = Vec::new();
+        while rest.peek().is_some() {
+            let coordinators = groups.coordinators();
+            let is_own = |id: &GroupId| {
+                coordinators.of(id).is_ok_and(|one| one.author.broker == groups.own())
+            };
+            own.extend(rest.by_ref().take(LETTER_GROUPS_PER_QUERY).filter(is_own));
+            tokio::task::yield_now().await;
+        }
+        own.sort();
+        own
+    }
+
+    /// Writes one batch for each partition of these groups, while its namespace has its turn. In the first group it begins
+    /// behind `after`. Returns whether any batch was stored.
+    async fn write_all_letters(
+        &self,
+        mut groups: Vec<GroupId>,
+        mut after: Option<PartitionId>,
+        turns: &mut LetterTurns,
+    ) -> bool {
+        let mut has_stored = false;
+        let decompression = &Mutex::new(());
+        groups.retain(|group| !turns.has_ended(group));
         while !groups.is_empty() {
-            let page =
+            let mut page =
                 self.context.control.due_letters(groups.clone(), after).await.unwrap_or_default();
-            let Some(last) = page.last() else { break };
-            groups.retain(|group| *group >= last.group);
-            after = Some(last.source);
+            let Some(last) = page.last().map(|due| (due.group.clone(), due.source)) else { break };
+            page.retain(|due| turns.admit(&due.group, due.source));
+            let (last_group, last_source) = last;
+            groups.retain(|group| *group >= last_group && !turns.has_ended(group));
+            after = (groups.first() == Some(&last_group)).then_some(last_source);
             let mut writes = stream::iter(page).map(|due| async move {
                 let written = self.write_as_owner(&due, decompression).await;
                 written.inspect_err(|error| {

@@ -7,10 +7,11 @@
 //! | `exchange` | acknowledges and acquires records, and waits for them |
 //! | `offers` | chooses and reads the records to acquire |
 //! | `offsets` | start offsets |
-//! | `letters`, `letter_batch` | the writes of dead letters, and their content |
+//! | `letters`, `letter_turns`, `letter_batch` | the writes of dead letters, the turns of namespaces, and their content |
 
 mod exchange;
 mod letter_batch;
+mod letter_turns;
 mod letters;
 mod offers;
 mod offsets;
