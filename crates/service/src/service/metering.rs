@@ -14,7 +14,7 @@ use ottla_control_api::security::QuotaKind;
 use ottla_env::compiled_once;
 use ottla_model::TopicId;
 use ottla_storage::client_work::WorkAccount;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::traffic::TrafficMeter;
 use super::{AclOperation, Caller, PartitionsOf, Service, TopicKey};
@@ -22,6 +22,9 @@ use crate::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
 
 /// The least time that a fetch waits for its quota. The running fetches of its user may delay it for half of that.
 const FETCH_ADMISSION_MIN: Duration = Duration::from_millis(100);
+
+/// Long work looks up its limits on request time again after this time, so that a new limit reaches a running job.
+const REQUEST_LIMITS_LIFE: Duration = Duration::from_secs(1);
 
 /// The use that a caller is about to make of its quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +61,7 @@ impl FetchMeter {
 impl Service {
     /// The time after which the caller's quotas and its namespace's limits allow a use; zero if they do now.
     pub fn quota_pause(&self, caller: &Caller, wanted: QuotaUse) -> Duration {
-        let of_requests = self.quotas.pause(caller, QuotaKind::RequestPercentage);
+        let of_requests = self.quotas.request_pause(caller);
         let (kind, flow) = match wanted {
             QuotaUse::Request => return of_requests,
             QuotaUse::Read => (QuotaKind::ConsumerByteRate, RecordFlow::Fetch),
@@ -88,11 +91,20 @@ impl Service {
         Caller { is_metered_by_service: false, ..caller.clone() }
     }
 
-    /// Charges the time that threads spend in `work` to the caller's `request_percentage`. Waits are free.
+    /// Charges the time that threads spend in `work` to the caller's `request_percentage` and to its namespace's
+    /// `request.percent`. Waits are free.
     pub async fn timed<T>(&self, caller: &Caller, work: impl Future<Output = T>) -> T {
-        let time = self.quotas.request_time(caller);
+        let mut time = self.quotas.request_time(caller);
+        let mut found_at = Instant::now();
         let mut work = pin!(work);
-        poll_fn(|context| time.charge(|| work.as_mut().poll(context))).await
+        poll_fn(|context| {
+            if found_at.elapsed() >= REQUEST_LIMITS_LIFE {
+                time = self.quotas.request_time(caller);
+                found_at = Instant::now();
+            }
+            time.charge(|| work.as_mut().poll(context))
+        })
+        .await
     }
 
     /// Runs work whose cost the caller chooses: off the serving threads, in its turn, and at its expense.

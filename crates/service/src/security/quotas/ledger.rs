@@ -20,6 +20,7 @@ use super::account::{QuotaAccount, QuotaLimit};
 use super::limits;
 use super::rate_plan::NamespaceRates;
 use super::rate_ticket::limit_label;
+use super::request_limits::{NamespacePercents, RequestLimits};
 use super::rules::{self, QuotaSharers};
 use crate::caller::Caller;
 use crate::client_errors::{ClientErrors, ErrorClient};
@@ -29,6 +30,7 @@ pub(crate) struct QuotaLedger {
     pub(super) tables: SecurityWatch,
     /// The limits and guarantees of namespaces.
     pub rates: NamespaceRates,
+    pub(super) percents: NamespacePercents,
     accounts: Mutex<QuotaAccounts>,
     /// The connection rates of named addresses, with the revision of the quotas that they are from.
     addresses: Mutex<(Option<u64>, BTreeMap<IpAddr, f64>)>,
@@ -48,6 +50,7 @@ impl QuotaLedger {
         Self {
             tables,
             rates: NamespaceRates::default(),
+            percents: NamespacePercents::default(),
             accounts: Mutex::default(),
             addresses: Mutex::default(),
             metrics,
@@ -86,6 +89,14 @@ impl QuotaLedger {
         pause
     }
 
+    /// The time for which a client should make no request, by its own quota and by its namespace's limit.
+    pub fn request_pause(&self, caller: &Caller) -> Duration {
+        let longest = self.request_limits(caller).pause().filter(|(pause, _)| !pause.is_zero());
+        let Some((pause, name)) = longest else { return Duration::ZERO };
+        self.errors.note_throttle(caller.into(), name);
+        pause
+    }
+
     /// The time for which the clients of the caller's namespace should not produce, or fetch.
     pub fn namespace_pause(&self, caller: &Caller, flow: RecordFlow) -> Duration {
         let limit = self.rates.plan().and_then(|plan| plan.limit_of(&caller.namespace(), flow));
@@ -114,12 +125,22 @@ impl QuotaLedger {
 
     /// The account of a client's work outside its connection's task.
     pub fn request_time(&self, caller: &Caller) -> RequestTime {
-        let limit = self.limit_of(caller, QuotaKind::RequestPercentage);
-        limit.map_or_else(RequestTime::default, |limit| {
-            RequestTime::new(move |spent| {
-                limit.charge(100.0 * spent.as_secs_f64(), Instant::now());
-            })
-        })
+        let limits = self.request_limits(caller);
+        if limits.is_empty() {
+            return RequestTime::default();
+        }
+        RequestTime::new(move |spent| limits.charge(spent, Instant::now()))
+    }
+
+    pub(super) fn request_limits(&self, caller: &Caller) -> RequestLimits {
+        const KIND: QuotaKind = QuotaKind::RequestPercentage;
+        let percents = self.tables.borrow().as_ref().map(|tables| self.percents.of(tables));
+        let of_namespace = percents.filter(|percents| !percents.is_empty()).and_then(|percents| {
+            let namespace = caller.namespace();
+            let percent = *percents.get(&namespace)?;
+            Some(self.limit(KIND, QuotaSharers::Namespace(namespace), percent))
+        });
+        RequestLimits { own: self.limit_of(caller, KIND), of_namespace }
     }
 
     /// The limit of a client; `None` without a quota of this kind.

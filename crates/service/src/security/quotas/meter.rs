@@ -18,6 +18,7 @@ use super::ledger::QuotaLedger;
 use super::limits;
 use super::rate_plan::RatePlan;
 use super::rate_ticket::RateTicket;
+use super::request_limits::RequestLimits;
 use crate::caller::Caller;
 use crate::client_errors::ErrorClient;
 use crate::limits::THROTTLE_MAX;
@@ -39,8 +40,8 @@ pub enum QuotaDemand {
 pub struct QuotaMeter {
     ledger: Arc<QuotaLedger>,
     tables: SecurityWatch,
-    /// The revision of the quotas; `None` while there are none.
-    revision: Option<u64>,
+    /// `None` while there is no quota, and no namespace with a limit on request time.
+    revision: Option<QuotaRevision>,
     /// The limits at that revision; `None` until a request needs them.
     limits: Option<ClientLimits>,
     plans: watch::Receiver<Option<Arc<RatePlan>>>,
@@ -51,10 +52,17 @@ pub struct QuotaMeter {
     usage: Arc<ConnectionUsage>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct QuotaRevision {
+    quotas: u64,
+    /// `None` while no namespace has a limit on request time.
+    namespaces: Option<u64>,
+}
+
 struct ClientLimits {
     principal: Principal,
     client_id: Arc<str>,
-    request: Option<QuotaLimit>,
+    request: RequestLimits,
     produce: Option<QuotaLimit>,
     fetch: Option<QuotaLimit>,
     mutation: Option<QuotaLimit>,
@@ -106,12 +114,17 @@ impl QuotaMeter {
     /// Returns whether the quotas have changed.
     fn read_tables(&mut self) -> bool {
         let tables = self.tables.borrow_and_update();
-        let with_quotas = tables.as_ref().filter(|tables| tables.has_quotas());
-        let revision = with_quotas.map(|tables| tables.revisions().quotas);
+        let revision = tables.as_ref().and_then(|tables| {
+            let revisions = tables.revisions();
+            let has_percents = !self.ledger.percents.of(tables).is_empty();
+            let namespaces = has_percents.then_some(revisions.namespaces);
+            (tables.has_quotas() || has_percents)
+                .then_some(QuotaRevision { quotas: revisions.quotas, namespaces })
+        });
         let has_changed = revision != self.revision;
         if has_changed {
             (self.revision, self.limits) = (revision, None);
-            self.usage.charge_to(None);
+            self.usage.charge_to(RequestLimits::default());
         }
         has_changed
     }
@@ -140,7 +153,7 @@ impl QuotaMeter {
             limits.principal != caller.principal || limits.client_id != caller.client_id
         });
         let limits = self.limits.get_or_insert_with(|| {
-            let request = self.ledger.limit_of(caller, QuotaKind::RequestPercentage);
+            let request = self.ledger.request_limits(caller);
             self.usage.charge_to(request.clone());
             ClientLimits {
                 principal: caller.principal.clone(),
@@ -160,7 +173,7 @@ impl QuotaMeter {
         let rates = self.plan.as_ref().and_then(|plan| {
             RateTicket::new(&self.ledger.rates, plan, caller, demand, &self.topics)
         });
-        (limits.request.is_some() || demanded.is_some() || rates.is_some()).then(|| QuotaTicket {
+        (!limits.request.is_empty() || demanded.is_some() || rates.is_some()).then(|| QuotaTicket {
             ledger: self.ledger.clone(),
             client: caller.into(),
             usage: self.usage.clone(),
@@ -179,8 +192,7 @@ pub struct QuotaTicket {
     ledger: Arc<QuotaLedger>,
     client: ErrorClient,
     usage: Arc<ConnectionUsage>,
-    /// Its `request_percentage`.
-    request: Option<QuotaLimit>,
+    request: RequestLimits,
     /// The quota of its [`QuotaDemand`].
     demanded: Option<QuotaLimit>,
     /// The limit and the guarantees of its namespace.
@@ -217,8 +229,8 @@ impl QuotaTicket {
     /// The pause that the response asks of the client: the longest of its quotas.
     pub fn pause(&self) -> Duration {
         self.usage.charge_so_far();
-        let own = self.request.iter().chain(&self.demanded);
-        let pauses = own.map(|limit| (limit.pause(), limit.kind().name()));
+        let demanded = self.demanded.iter().map(|limit| (limit.pause(), limit.kind().name()));
+        let pauses = demanded.chain(self.request.pause());
         let of_namespace = self.rates.as_ref().and_then(RateTicket::pause);
         let Some((pause, quota)) = pauses.chain(of_namespace).max() else { return Duration::ZERO };
         let pause = pause.min(THROTTLE_MAX);
@@ -249,22 +261,22 @@ impl QuotaTicket {
         let Self {
             ledger, client, usage, request, demanded, admitted, has_waited, expected, ..
         } = self;
-        let mut note = |limit: &QuotaLimit, turn: &QuotaTurn<'_>| {
+        let mut note = |name: &'static str, turn: &QuotaTurn<'_>| {
             let began = std::mem::replace(admitted, Instant::now());
             if turn.has_waited {
                 *has_waited = true;
-                ledger.count_throttle(client.clone(), limit.kind().name(), began.elapsed());
+                ledger.count_throttle(client.clone(), name, began.elapsed());
             }
         };
-        if let Some(limit) = request {
+        for (limit, name) in request.iter() {
             usage.charge_so_far();
-            note(limit, &limit.turn().await);
+            note(name, &limit.turn().await);
         }
         // A client that knows KIP-599 is refused instead.
         let waits = demand != QuotaDemand::Mutation || may_overdraw;
         let Some(limit) = demanded.as_ref().filter(|_| waits) else { return };
         let turn = limit.turn().await;
-        note(limit, &turn);
+        note(limit.kind().name(), &turn);
         match demand {
             QuotaDemand::Produce(bytes) => limit.charge(bytes as f64, Instant::now()),
             QuotaDemand::Fetch => {
@@ -283,8 +295,8 @@ pub struct ConnectionUsage {
     fetched_bytes: AtomicUsize,
     /// Whether `timer` has a limit.
     is_timed: AtomicBool,
-    /// Its `request_percentage`, and the time since which its task has run without a charge.
-    timer: Mutex<Option<(QuotaLimit, Instant)>>,
+    /// Its limits on request time, and the time since which its task has run without a charge.
+    timer: Mutex<Option<(RequestLimits, Instant)>>,
 }
 
 impl ConnectionUsage {
@@ -302,20 +314,19 @@ impl ConnectionUsage {
         })
     }
 
-    fn charge_to(&self, limit: Option<QuotaLimit>) {
+    fn charge_to(&self, limits: RequestLimits) {
         self.charge_so_far();
-        self.is_timed.store(limit.is_some(), Ordering::Relaxed);
-        *self.timer.lock() = limit.map(|limit| (limit, Instant::now()));
+        self.is_timed.store(!limits.is_empty(), Ordering::Relaxed);
+        *self.timer.lock() = (!limits.is_empty()).then(|| (limits, Instant::now()));
     }
 
     /// Charges the running poll of [`Self::timed`] up to now.
     fn charge_so_far(&self) {
         if self.is_timed.load(Ordering::Relaxed)
-            && let Some((limit, since)) = &mut *self.timer.lock()
+            && let Some((limits, since)) = &mut *self.timer.lock()
         {
             let now = Instant::now();
-            let percent_seconds = 100.0 * (now - std::mem::replace(since, now)).as_secs_f64();
-            limit.charge(percent_seconds, now);
+            limits.charge(now - std::mem::replace(since, now), now);
         }
     }
 

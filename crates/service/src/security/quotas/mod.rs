@@ -6,7 +6,8 @@
 //!
 //! The rates of namespaces use the same accounts. A `rate_plan` lists their limits and guarantees, each as a
 //! `shared_rate` of all brokers. `overload` finds the rate that remains for clients without a guarantee, and a
-//! `rate_ticket` takes one request through both.
+//! `rate_ticket` takes one request through both. `request_limits` adds a namespace's limit on request time to its
+//! users' own quotas.
 //!
 //! # Contract
 //!
@@ -31,6 +32,7 @@ mod namespace_tests;
 mod overload;
 mod rate_plan;
 mod rate_ticket;
+mod request_limits;
 mod rules;
 mod shared_rate;
 #[cfg(test)]

@@ -16,6 +16,8 @@ pub(super) enum QuotaSharers {
     ClientId(NamespaceName, Arc<str>),
     UserAndClientId(Arc<str>, Arc<str>),
     Address(IpAddr),
+    /// All callers of a namespace, under its limit.
+    Namespace(NamespaceName),
 }
 
 /// The value and the sharers of the most specific quota of a kind. Unlike in Kafka, a default also applies to an empty

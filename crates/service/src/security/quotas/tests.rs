@@ -11,7 +11,8 @@ use ottla_control_api::security::{
     QuotaEntity, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
 };
 use ottla_env::delay;
-use ottla_model::Principal;
+use ottla_format::command::NamespaceEntry;
+use ottla_model::{NamespaceName, Principal};
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -256,6 +257,50 @@ async fn thread_time_holds_its_percentage_and_pauses_for_a_second_at_most() {
     limit.charge(100.0 * 60.0, Instant::now());
     let (waited, pause) = books.produce(&caller, 1).await;
     assert_eq!((waited, pause), (limits::REQUEST_PAUSE_MAX, limits::REQUEST_PAUSE_MAX));
+}
+
+/// The milliseconds of a thread that ten busy users of a namespace get during a run.
+async fn thread_time_of(books: &Books, namespace: &NamespaceName) -> usize {
+    let milliseconds = AtomicUsize::new(0);
+    let connections = (0..10).map(async |number| {
+        let caller = client(&format!("{}user{number}", namespace.prefix()), "");
+        let usage = Arc::<ConnectionUsage>::default();
+        let mut meter = QuotaMeter::new(books.ledger.clone(), usage.clone());
+        let requests = async {
+            loop {
+                meter.admit(&caller, QuotaDemand::Other).await;
+                tokio::time::advance(Duration::from_millis(1)).await;
+                milliseconds.fetch_add(1, Ordering::Relaxed);
+                delay(Duration::from_millis(5)).await;
+            }
+        };
+        usage.timed(Box::pin(requests)).await
+    });
+    assert!(timeout(RUN, join_all(connections)).await.is_err());
+    milliseconds.into_inner()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_users_of_a_namespace_share_its_request_time_whatever_their_own_quotas() {
+    let [red, blue] = ["red", "blue"].map(|name| NamespaceName::new(name).unwrap());
+    let generous = QuotaEntity::User(Some(format!("{}user0", red.prefix()).into()));
+    let books = Books::with(generous.clone(), RequestPercentage, 1_000.0);
+    let limits = [("request.percent".to_owned(), "5".to_owned())].into();
+    let entry = NamespaceEntry { name: red.clone(), id: 1, is_deleting: false, limits };
+    let change = SecurityChange::Put(SecurityEntry::Namespace(entry.into()));
+    books.tables.send_modify(|tables| Arc::make_mut(tables.as_mut().unwrap()).apply(&change));
+    for quota in [Some(1_000.0), None] {
+        books.set(generous.clone(), RequestPercentage, quota);
+        let milliseconds = thread_time_of(&books, &red).await;
+        assert!((450..=550).contains(&milliseconds), "{milliseconds}");
+    }
+    assert!(thread_time_of(&books, &blue).await > 5_000);
+    // The work of HTTP requests and of jobs has the same account.
+    let [worker, other] = ["a", "b"].map(|name| client(&format!("{}{name}", red.prefix()), ""));
+    assert_eq!(books.ledger.request_pause(&other), Duration::ZERO);
+    books.ledger.request_limits(&worker).charge(RUN, Instant::now());
+    assert_eq!(books.ledger.request_pause(&other), limits::REQUEST_PAUSE_MAX);
+    assert_eq!(books.ledger.request_pause(&client("a", "")), Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
