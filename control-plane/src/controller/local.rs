@@ -13,8 +13,8 @@ use ottla_control_api::namespace_limits::NamespaceUsage;
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane,
-    EarlyReplyStream, KnownObject, LocateExtents, OffsetsTopicPage, OffsetsTopicRead,
-    PurgeProgress, Query, QueryResult, Session,
+    EarlyReplyStream, JobHostReport, JobHosts, KnownObject, LocateExtents, OffsetsTopicPage,
+    OffsetsTopicRead, PurgeProgress, Query, QueryResult, Session,
 };
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::command::{CommandBody, Fenced};
@@ -90,6 +90,7 @@ impl ControlPlane for LocalControlPlane {
             Query::ReportNamespaces(report) => {
                 QueryResult::NamespaceGrants(self.term()?.namespaces.grant(report).await?)
             }
+            Query::ReportJobHost(report) => QueryResult::JobHosts(self.job_hosts(report)?),
             Query::NamespaceUsage => QueryResult::NamespaceUsage(self.namespace_usage().await?),
             Query::AppliedInlineExtents { applied, after } => QueryResult::InlineExtents(
                 self.state_with(applied).await?.inline_extents(after, u64::MAX),
@@ -337,6 +338,15 @@ impl LocalControlPlane {
             return Ok(NamespaceUsage::new());
         }
         self.term()?.namespaces.usage(state).await
+    }
+
+    /// The result is only a hint, so leadership is not confirmed for it.
+    fn job_hosts(&self, report: JobHostReport) -> Result<JobHosts, CallError> {
+        let term = self.term()?;
+        let state = self.machine.state();
+        let available = state.available_authors();
+        let hosts = term.job_hosts.lock().report(report, &available, Instant::now());
+        Ok(JobHosts { hosts, holders: state.job_holders() })
     }
 
     fn report_missing(&self, object: ObjectId) -> Result<AppliedIndex, CallError> {

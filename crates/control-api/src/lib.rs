@@ -46,6 +46,7 @@ mod extents;
 mod groups;
 mod inline;
 mod inspection;
+mod job_hosts;
 mod jobs;
 mod lost_records;
 mod merge;
@@ -89,6 +90,7 @@ pub use extents::{
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
 pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl, fair_share};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};
+pub use job_hosts::{JobHostReport, JobHostRoster, JobHosts, ListedJobHost};
 pub use jobs::{HeldLease, JobLeases, JobStatus, JobSummary, pause_config};
 pub use lost_records::trims_behind;
 pub use merge::{

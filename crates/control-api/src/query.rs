@@ -19,12 +19,12 @@ use crate::namespace_limits::{NamespaceGrants, NamespaceReport, NamespaceUsage};
 use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
     DocumentRead, DueLetters, ExtentPage, ExtentPages, FindExtents, GroupState, GroupSummary,
-    HeldLease, InlinePage, JobStatus, JobSummary, KnownObject, LocateExtents, MergeAssignment,
-    MergeCursors, MergeOverview, MergePlan, MergeStep, MirrorPosition, ObjectStanding,
-    OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PartitionCleanup,
-    PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors,
-    ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
-    TransactionDescription, TransactionSummary,
+    HeldLease, InlinePage, JobHostReport, JobHosts, JobStatus, JobSummary, KnownObject,
+    LocateExtents, MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep,
+    MirrorPosition, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange,
+    PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress,
+    QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup, SurveyedObjects,
+    SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding, and the module [`queries`].
@@ -364,6 +364,9 @@ queries! {
 
     /// The objects that an index object pins. Their live bytes are those of its lists.
     71 PinnedObjects(index: ObjectId) as pinned_objects -> Objects;
+
+    /// A node's offer to run stored jobs. Changes only the leader's memory.
+    72 ReportJobHost(report: JobHostReport) as report_job_host -> JobHosts;
 }
 
 wire_replies! {
@@ -488,4 +491,6 @@ wire_replies! {
     58 NamespaceUsage(usage: NamespaceUsage);
     /// To [`Query::LocateExtents`].
     59 ExtentPages(pages: ExtentPages);
+    /// To [`Query::ReportJobHost`].
+    60 JobHosts(hosts: JobHosts);
 }

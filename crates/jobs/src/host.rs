@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_control_api::{ControlPlane, JobLeases, JobSummary, TypedCalls as _, commands, queries};
+use ottla_control_api::{
+    ControlPlane, JobHostReport, JobHosts, JobLeases, JobSummary, TypedCalls as _, commands,
+    queries,
+};
 use ottla_env::{Random, StoppableTask, delay};
 use ottla_format::command::{JobChange, JobDefinition};
 use ottla_model::{BrokerAuthor, JobId};
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 
-use crate::JobKind;
+use crate::limits::LIST_INTERVAL;
+use crate::placement::{JobPlace, JobSpreader};
 use crate::run::JobSlot;
 use crate::supervisor::supervise;
-
-/// The pause between two looks at the list of stored jobs.
-const LIST_INTERVAL: Duration = Duration::from_secs(2);
+use crate::{JobKind, JobMemory};
 
 /// The node that runs jobs. Cheap to clone.
 #[derive(Clone)]
@@ -32,12 +33,20 @@ pub struct JobHost {
     pub random: Random,
     /// The metrics.
     pub metrics: Arc<Metrics>,
+    /// The budget that all its stored jobs share.
+    pub memory: JobMemory,
+}
+
+/// A job with a supervisor on this node.
+struct SupervisedJob {
+    slot: Arc<JobSlot>,
+    task: StoppableTask,
 }
 
 impl JobHost {
     /// Starts this node's worker of a built-in job.
     pub fn start(&self, job: JobId, kind: JobKind) -> StoppableTask {
-        self.supervised(job, kind, None)
+        self.supervised(job, kind, None).task
     }
 
     /// Keeps a worker for each stored job of these kinds that is not paused.
@@ -50,8 +59,8 @@ impl JobHost {
                 _ = stopped => {}
                 () = host.follow(&table, &kinds, &mut running) => {}
             }
-            for task in running.into_values() {
-                task.stop().await;
+            for job in running.into_values() {
+                job.task.stop().await;
             }
         })
     }
@@ -60,12 +69,13 @@ impl JobHost {
         &self,
         table: &Arc<dyn ControlPlane>,
         kinds: &[JobKind],
-        running: &mut BTreeMap<JobId, StoppableTask>,
+        running: &mut BTreeMap<JobId, SupervisedJob>,
     ) {
         let kind_of = |summary: &JobSummary| {
             let kind = kinds.iter().find(|kind| *kind.terms.kind == *summary.kind)?;
             (!summary.is_paused).then_some((summary.job, kind))
         };
+        let mut spreader = JobSpreader::default();
         loop {
             match table.ask(queries::jobs()).await {
                 Ok(listed) => {
@@ -73,10 +83,15 @@ impl JobHost {
                         listed.iter().filter_map(kind_of).collect();
                     // A dropped task stops.
                     running.retain(|job, _| wanted.contains_key(job));
+                    // Before new workers start, so that they know their places at their first step.
+                    let hosts = self.report(&**table, kinds, running).await;
                     for (job, kind) in wanted {
                         let start = || self.supervised(job, kind.clone(), Some(Arc::clone(table)));
                         running.entry(job).or_insert_with(start);
                     }
+                    let places = running.iter().map(|(job, one)| (*job, &one.slot.place)).collect();
+                    let own = self.author.borrow().broker;
+                    spreader.follow(own, &listed, &hosts, &places);
                     create_needed(&**table, kinds, &listed).await;
                 }
                 // A leader of an earlier version has none, and the session reports one that is away.
@@ -86,15 +101,42 @@ impl JobHost {
         }
     }
 
+    /// Offers this node to the leader, and returns its lists. They are empty if it is away or has an earlier version.
+    async fn report(
+        &self,
+        table: &dyn ControlPlane,
+        kinds: &[JobKind],
+        running: &BTreeMap<JobId, SupervisedJob>,
+    ) -> JobHosts {
+        let Some(author) = self.holder() else { return JobHosts::default() };
+        let declined = running.iter().filter(|(_, one)| one.slot.place.is_declined());
+        let report = JobHostReport {
+            author,
+            kinds: kinds.iter().map(|kind| kind.name().into()).collect(),
+            declined: declined.map(|(job, _)| *job).collect(),
+        };
+        table.ask(queries::report_job_host(report)).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot list the nodes that run stored jobs");
+            JobHosts::default()
+        })
+    }
+
     fn supervised(
         &self,
         job: JobId,
         kind: JobKind,
         table: Option<Arc<dyn ControlPlane>>,
-    ) -> StoppableTask {
-        let terms = kind.terms;
-        let slot = JobSlot { host: self.clone(), job, terms, table, requested: Default::default() };
-        StoppableTask::start("the supervisor of a job", |stopped| supervise(slot, kind, stopped))
+    ) -> SupervisedJob {
+        let slot = Arc::new(JobSlot {
+            host: self.clone(),
+            job,
+            terms: kind.terms,
+            table,
+            requested: Default::default(),
+            place: JobPlace::default(),
+        });
+        let supervisor = |stopped| supervise(Arc::clone(&slot), kind, stopped);
+        SupervisedJob { task: StoppableTask::start("the supervisor of a job", supervisor), slot }
     }
 
     /// The registration that may hold leases now; `None` while the broker has stepped aside.

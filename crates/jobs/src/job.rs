@@ -8,9 +8,11 @@ use async_trait::async_trait;
 use ottla_control_api::{CallError, OpError};
 use ottla_format::command::Fenced;
 
+use crate::limits::STEP_BYTES_DEFAULT;
 use crate::{JobProgress, JobRun};
 
-/// The worker of a job on one node. It is dropped at any `await` when the node stops, or when it hangs.
+/// The worker of a job on one node. It is dropped at any `await` when the node stops, when it hangs, or when
+/// its job is handed to another node.
 #[async_trait]
 pub trait Job: Send + 'static {
     /// Does the next piece of work. A step that can take longer than [`JobTerms::stall_max`] notes its [`JobProgress`].
@@ -86,6 +88,9 @@ pub struct JobTerms {
     pub writes_objects: bool,
     /// The steps continue during a pause, and look at it themselves. Only for a built-in job.
     pub runs_while_paused: bool,
+    /// The memory that the runner reserves for each step of a stored job. A kind whose steps last, or whose need follows
+    /// its records, states 0 and reserves from [`JobRun::memory`] instead.
+    pub step_bytes: usize,
 }
 
 impl JobTerms {
@@ -99,6 +104,7 @@ impl JobTerms {
             lease_min: Duration::ZERO,
             writes_objects: false,
             runs_while_paused: false,
+            step_bytes: STEP_BYTES_DEFAULT,
         }
     }
 

@@ -21,6 +21,12 @@
 //! | no progress for [`JobTerms::stall_max`], or a panic | at once. A new worker replaces the old one; the node continues |
 //! | the node's broker steps aside | within a second |
 //! | an operator pauses or deletes the job | with that command |
+//! | a node with fewer stored jobs of the kind is up | by a hand-over, which cancels the worker as a stop does |
+//!
+//! # Memory
+//!
+//! All stored jobs of a node share one [`JobMemory`]. The runner reserves [`JobTerms::step_bytes`] for each step. A worker
+//! whose need follows its records reserves by itself, from [`JobRun::memory`].
 //!
 //! # Modules
 //!
@@ -33,11 +39,16 @@
 //! | `worker` | the loop of steps and failures |
 //! | `job` | the trait, its terms and its errors |
 //! | `run` | a worker's lease and checkpoint |
+//! | `placement` | the spread of stored jobs over the nodes |
+//! | `memory` | the budget of all stored jobs |
 //! | `lease`, `progress` | a lease; the signs of life that the supervisor watches |
 
 mod host;
 mod job;
 mod lease;
+mod limits;
+mod memory;
+mod placement;
 mod progress;
 mod run;
 mod supervisor;
@@ -46,5 +57,6 @@ mod worker;
 pub use host::JobHost;
 pub use job::{Job, JobError, JobKind, JobStep, JobTerms};
 pub use lease::{JobLease, LeaseAnswer};
+pub use memory::{JobMemory, JobMemoryAccount, JobReservation, JobTenant};
 pub use progress::JobProgress;
 pub use run::JobRun;

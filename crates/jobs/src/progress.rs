@@ -15,11 +15,13 @@ struct ProgressMark {
     /// In the future while the worker waits for its next step.
     last: Instant,
     is_abandoned: bool,
+    /// The waits for memory that are in progress.
+    waits: usize,
 }
 
 impl Default for ProgressMark {
     fn default() -> Self {
-        Self { last: Instant::now(), is_abandoned: false }
+        Self { last: Instant::now(), is_abandoned: false, waits: 0 }
     }
 }
 
@@ -34,10 +36,17 @@ impl JobProgress {
         self.0.lock().last = Instant::now() + pause;
     }
 
+    /// The worker waits for other jobs until the result is dropped, and so cannot stall.
+    pub(crate) fn begin_wait(&self) -> ExcusedWait {
+        self.0.lock().waits += 1;
+        ExcusedWait(self.clone())
+    }
+
     /// Returns once the worker has made no progress for `stall_max`. Cancel safe.
     pub(crate) async fn until_stalled(&self, stall_max: Duration) {
         loop {
-            let due = self.0.lock().last + stall_max;
+            let mark = *self.0.lock();
+            let due = if mark.waits > 0 { Instant::now() } else { mark.last } + stall_max;
             match due.saturating_duration_since(Instant::now()) {
                 Duration::ZERO => return,
                 left => ottla_env::delay(left.min(stall_max)).await,
@@ -52,5 +61,16 @@ impl JobProgress {
 
     pub(crate) fn is_abandoned(&self) -> bool {
         self.0.lock().is_abandoned
+    }
+}
+
+/// A wait that counts as progress.
+pub(crate) struct ExcusedWait(JobProgress);
+
+impl Drop for ExcusedWait {
+    fn drop(&mut self) {
+        let mut mark = self.0.0.lock();
+        mark.waits -= 1;
+        mark.last = mark.last.max(Instant::now());
     }
 }

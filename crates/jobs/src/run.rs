@@ -12,11 +12,15 @@ use ottla_format::command::{
 };
 use ottla_format::limits::{JOB_DATA_BYTES_MAX, JOB_FAILURE_BYTES_MAX};
 use ottla_format::state::JobEntry;
-use ottla_model::{BrokerAuthor, JobId, LeaseEpoch, LeaseNonce};
+use ottla_model::{BrokerAuthor, JobId, LeaseEpoch, LeaseNonce, NamespaceName};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{JobError, JobHost, JobLease, JobProgress, JobTerms, LeaseAnswer};
+use crate::limits::LIST_INTERVAL;
+use crate::placement::JobPlace;
+use crate::{
+    JobError, JobHost, JobLease, JobMemoryAccount, JobProgress, JobTenant, JobTerms, LeaseAnswer,
+};
 
 /// One job on one node. It outlasts the job's workers.
 pub(crate) struct JobSlot {
@@ -27,6 +31,7 @@ pub(crate) struct JobSlot {
     pub table: Option<Arc<dyn ControlPlane>>,
     /// The jobs whose leases a worker has asked for: `job`, and its assistants.
     pub requested: Mutex<BTreeSet<JobId>>,
+    pub place: JobPlace,
 }
 
 impl JobSlot {
@@ -50,11 +55,17 @@ pub struct JobRun {
     lease: Option<(JobLease, Instant)>,
     /// As read at the start of the lease, with the reports since. `None` for a built-in job.
     stored: Option<JobEntry>,
+    /// Charged to the owner in `stored`.
+    memory: JobMemoryAccount,
+    /// The time since which this worker has left a free lease to another node.
+    free_since: Option<Instant>,
 }
 
 impl JobRun {
     pub(crate) fn new(slot: Arc<JobSlot>, progress: JobProgress) -> Self {
-        Self { slot, progress, lease: None, stored: None }
+        let cluster = JobTenant::of_namespace(NamespaceName::default_namespace());
+        let memory = slot.host.memory.account(cluster, progress.clone());
+        Self { slot, progress, lease: None, stored: None, memory, free_since: None }
     }
 
     /// The job.
@@ -81,6 +92,16 @@ impl JobRun {
     /// The definition of a stored job, from its first lease on.
     pub fn definition(&self) -> Option<&JobDefinition> {
         self.stored.as_ref().map(|entry| &*entry.definition)
+    }
+
+    /// The worker's account in the node's memory budget, which is charged to the job's owner. A new lease has a new one.
+    pub fn memory(&self) -> JobMemoryAccount {
+        self.memory.clone()
+    }
+
+    /// A new account, for a job that works for several owners.
+    pub fn memory_for(&self, tenant: JobTenant) -> JobMemoryAccount {
+        self.memory.for_tenant(tenant)
     }
 
     /// The last checkpoint that is known to be stored; empty before the first.
@@ -147,6 +168,10 @@ impl JobRun {
             // Another request would begin another lease. The job's commands notice the end of this one.
             return Ok(LeaseAnswer::Granted(lease));
         }
+        if present.is_none() && self.leaves_to_another_node(author).await? {
+            self.set_lease(None);
+            return Ok(LeaseAnswer::Refused);
+        }
         slot.requested.lock().insert(job);
         let nonce = slot.terms.writes_objects.then(|| LeaseNonce(slot.host.random.u64()));
         let leases = &*slot.host.leases;
@@ -205,13 +230,36 @@ impl JobRun {
         let Some(table) = &self.slot.table else { return Ok(()) };
         let status = table.ask(queries::job(self.slot.job)).await?;
         let deleted = || CallError::Internal("the job is deleted".to_owned());
-        self.stored = Some(status.ok_or_else(deleted)?.entry);
+        let entry = status.ok_or_else(deleted)?.entry;
+        if let Some(owner) = &entry.definition.owner {
+            self.memory = self.memory_for(JobTenant::of_user(&owner.principal));
+        }
+        self.stored = Some(entry);
         Ok(())
+    }
+
+    /// Whether the job is planned for another node, and that node has its lease or still has time to take it.
+    async fn leaves_to_another_node(&mut self, own: BrokerAuthor) -> Result<bool, CallError> {
+        let free_since = self.free_since.take();
+        if !self.slot.place.is_planned_elsewhere(own.broker) {
+            return Ok(false);
+        }
+        if let Some(held) = self.slot.host.leases.held_lease(self.slot.job).await? {
+            return Ok(held.holder != own);
+        }
+        // The other node learns of a new job at its next look, and its worker asks one interval later.
+        let grace = LIST_INTERVAL + 2 * self.slot.terms.interval;
+        let free_since = free_since.unwrap_or_else(Instant::now);
+        self.free_since = Some(free_since).filter(|since| since.elapsed() < grace);
+        Ok(self.free_since.is_some())
     }
 
     fn set_lease(&mut self, lease: Option<JobLease>) {
         let change = i64::from(lease.is_some()) - i64::from(self.lease.is_some());
         self.slot.host.metrics.jobs().leases.with([self.slot.terms.kind]).add(change);
+        if change < 0 {
+            self.memory.keep(0);
+        }
         self.lease = lease.map(|lease| (lease, Instant::now()));
     }
 }

@@ -45,7 +45,10 @@ async fn steps(job: &mut dyn Job, run: &mut JobRun) -> Result<(), JobError> {
             job.stand_by();
             return Ok(());
         }
+        let step_bytes = if run.definition().is_some() { run.terms().step_bytes } else { 0 };
+        let memory = run.memory().reserve(step_bytes).await;
         let step = job.step(run).await?;
+        drop(memory);
         steps.inc();
         if step == JobStep::Idle {
             return Ok(());
@@ -61,10 +64,10 @@ async fn after_failure(run: &mut JobRun, error: &JobError) {
     };
     run.report_failure(Some(reason)).await;
     let has_had_its_turn = run.lease_age().is_some_and(|age| age >= run.terms().lease_min);
-    if matches!(error, JobError::Failed(_))
-        && has_had_its_turn
-        && let Err(error) = run.release().await
-    {
-        tracing::debug!(%error, job = %run.job(), "a lease was not released");
+    if matches!(error, JobError::Failed(_)) && has_had_its_turn {
+        run.slot.place.decline();
+        if let Err(error) = run.release().await {
+            tracing::debug!(%error, job = %run.job(), "a lease was not released");
+        }
     }
 }

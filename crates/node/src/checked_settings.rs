@@ -53,6 +53,9 @@ impl CheckedSettings {
         options.broker.edge.memory = memory.as_ref().map(|plan| plan.scale).unwrap_or_default();
         options.bounds.state_bytes_max =
             memory.as_ref().map_or(u64::MAX, MemoryPlan::state_bytes_max);
+        if let Some(plan) = &memory {
+            options.jobs.memory_bytes = plan.jobs_bytes() as usize;
+        }
         check_listeners(&options)?;
         check_controller(&options)?;
         let mut warnings = settings.warnings.clone();

@@ -8,7 +8,7 @@ use ottla_broker::{Broker, BrokerStartError};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_env::{StoppableTask, compiled_once};
-use ottla_jobs::{JobHost, JobKind};
+use ottla_jobs::{JobHost, JobKind, JobMemory};
 use ottla_model::{BrokerProfile, JobId};
 use ottla_object_io::Store;
 use ottla_service::JobSession;
@@ -31,6 +31,8 @@ pub struct JobOptions {
     pub sweep: SweepOptions,
     /// The time that the control plane keeps an object without a reference.
     pub condemned_delay: Duration,
+    /// The memory that all stored jobs of the node share.
+    pub memory_bytes: usize,
 }
 
 /// The running jobs.
@@ -61,6 +63,7 @@ impl NodeJobs {
             is_aside: broker.map(|broker| broker.is_aside()),
             random: random.clone(),
             metrics: Arc::clone(metrics),
+            memory: JobMemory::new(options.jobs.memory_bytes, metrics),
         };
         let (merge, sweep) = job_parts(context, rpc, &store, &control);
         let mut tasks = Vec::new();

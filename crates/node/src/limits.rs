@@ -91,6 +91,9 @@ pub const CACHE_SHARE: u64 = 8;
 /// The smallest default of the cache: two objects of the default size.
 pub const CACHE_BYTES_MIN: u64 = 16 << 20;
 
+/// The largest budget of stored jobs, which a limit of 32 GiB reaches.
+pub const JOBS_BYTES_MAX: u64 = 8 << 30;
+
 /// From this memory limit on, every bound has its full size, and some grow further.
 pub const GROWTH_FROM_BYTES: u64 = 4 << 30;
 

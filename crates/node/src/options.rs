@@ -21,6 +21,7 @@ use crate::cluster_options::ClusterOptions;
 use crate::feature::{FeatureMaker, NodeFeatures};
 use crate::jobs::JobOptions;
 use crate::listener_options::listeners;
+use crate::memory::unplanned_jobs_bytes;
 use crate::operator_options::OperatorOptions;
 use crate::options_error::{OptionsError, require};
 use crate::security::SecurityOptions;
@@ -129,6 +130,7 @@ impl NodeOptions {
                 merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
                 sweep: sweep_options(config),
                 condemned_delay: config.sweep.condemned_delay,
+                memory_bytes: unplanned_jobs_bytes(config),
             },
             features: NodeFeatures::new(features, config, &parsed)?,
             controller: config.controller.clone(),

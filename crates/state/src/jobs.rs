@@ -1,10 +1,11 @@
 //! Queries about background jobs.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::{HeldLease, JobStatus, JobSummary};
 use ottla_format::state::JobEntry;
-use ottla_model::JobId;
+use ottla_model::{BrokerAuthor, BrokerId, JobId};
 
 use crate::State;
 
@@ -13,6 +14,17 @@ impl State {
     pub fn lease(&self, job: JobId) -> Option<HeldLease> {
         let lease = self.leases.get(job).filter(|lease| !self.is_fenced(lease.holder))?;
         Some(HeldLease { epoch: lease.epoch, holder: lease.holder })
+    }
+
+    /// The node that holds the lease of each running stored job.
+    pub fn job_holders(&self) -> BTreeMap<JobId, BrokerId> {
+        let holder = |(job, _)| Some((job, self.lease(job)?.holder.broker));
+        self.jobs.iter().filter_map(holder).collect()
+    }
+
+    /// The registrations that are neither fenced nor draining.
+    pub fn available_authors(&self) -> BTreeSet<BrokerAuthor> {
+        self.living_brokers().filter(|info| !info.draining).map(|info| info.author).collect()
     }
 
     /// A stored job.

@@ -58,6 +58,7 @@ impl State {
             | Query::TopicSpareIds { .. }
             | Query::ReportProducers(_)
             | Query::ReportNamespaces(_)
+            | Query::ReportJobHost(_)
             | Query::NamespaceUsage
             | Query::AwaitArchive
             | Query::Archived(_)

@@ -61,7 +61,10 @@ async fn the_bounds_of_a_node_fit_one_gibibyte_and_large_requests_still_pass() -
     let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__NODE__MEMORY_LIMIT", "1Gi");
     server.start().await?;
     server.until_logged(&["memory limit is 1GiB", "cache.bytes = 128MiB"]).await?;
-    let bounds = server.scrape().await?.sum("ottla_memory_max_bytes", &[]);
+    let scraped = server.scrape().await?;
+    let of_jobs = scraped.sum("ottla_memory_max_bytes", &[("owner", "jobs")]);
+    ensure!((128.0 * MIB..256.0 * MIB).contains(&of_jobs), "{of_jobs}");
+    let bounds = scraped.sum("ottla_memory_max_bytes", &[]) - of_jobs;
     ensure!((600.0 * MIB..700.0 * MIB).contains(&bounds), "{bounds}");
 
     // Decoded, this request is larger than its whole budget.

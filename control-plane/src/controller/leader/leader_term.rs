@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use openraft::type_config::alias::CommittedLeaderIdOf;
-use ottla_control_api::{CallError, KnownObject, MISSING_OBJECTS_MAX};
+use ottla_control_api::{CallError, JobHostRoster, KnownObject, MISSING_OBJECTS_MAX};
 use ottla_model::{ObjectId, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -50,6 +50,7 @@ pub(crate) struct LeaderTerm {
     /// A request holds the lock while it plans, off the threads that serve.
     pub merges: Arc<tokio::sync::Mutex<MergeScheduler>>,
     pub sessions: Arc<Mutex<Sessions>>,
+    pub job_hosts: Mutex<JobHostRoster>,
     applied: Arc<Mutex<AppliedTimes>>,
     clock: Arc<Mutex<ReplicatedClock>>,
     /// The reason for its end, for callers whose commands were not proposed.
@@ -123,6 +124,7 @@ impl LeaderTerm {
             inline: InlineBudget::new(machine.clone()),
             pressure,
             merges,
+            job_hosts: Mutex::default(),
             sessions,
             applied,
             clock,

@@ -17,6 +17,12 @@ pub const FETCHES_BYTES: usize = 32 << 20;
 /// The least and the most records of one fetch.
 pub const FETCH_BYTES: [usize; 2] = [1 << 20, 16 << 20];
 
+/// The records of a fetch after an empty one. Its memory is reserved while the source holds it.
+pub const QUIET_FETCH_BYTES: usize = 128 << 10;
+
+/// An object of this size is uploaded at once while the node's budget for jobs has no memory for further fetches.
+pub const EARLY_OBJECT_BYTES: usize = 1 << 20;
+
 /// The records of one partition in a fetch. Kafka cuts the last batch, which is then fetched again.
 pub const PARTITION_BYTES: usize = 8 << 20;
 
@@ -112,6 +118,12 @@ pub const VERIFY_PLAIN_BYTES: usize = 32 << 20;
 
 /// The keys that a check for missing tombstones holds, in about 16 MiB. More take further passes.
 pub const CHECKED_KEYS_MAX: usize = 500_000;
+
+/// The memory of one of those keys.
+pub const CHECKED_KEY_BYTES: usize = 32;
+
+/// The memory of one comparison in that check.
+pub const CHECK_STEP_BYTES: usize = 2 * VERIFY_BYTES + VERIFY_PLAIN_BYTES;
 
 /// The time for which that check waits until a mirror has the source's records. Then it is the turn of another topic.
 pub const CHECK_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -74,6 +74,19 @@ pub const DECODED_BYTES: usize = 16 << 20;
 
 /// One batch after its decompression, and its records in memory.
 pub const PLAIN_BATCH_BYTES_MAX: usize = 128 << 20;
+pub const DECODED_BATCH_BYTES_MAX: usize = 2 * PLAIN_BATCH_BYTES_MAX;
+
+/// The memory of the smallest records for each byte of their batch, without compression.
+pub const RECORDS_PER_BATCH_BYTE: usize = 24;
+
+/// A source record is written about twice: as a payload, and in a task.
+pub const WRITES_PER_READ: usize = 2;
+
+/// A written record is in memory twice: by itself, and in its batch.
+pub const WRITTEN_COPIES: usize = 2;
+
+/// The memory of a round grows in such steps, so that few decisions touch the node's budget.
+pub const ROUND_MEMORY_STEP: usize = 64 << 10;
 
 /// The headers of a record that are read.
 pub const HEADERS_MAX: usize = 10_000;
@@ -81,15 +94,15 @@ pub const HEADERS_MAX: usize = 10_000;
 /// A smaller fetch without compression is decoded on the engine's thread, which saves a hand-over.
 pub const DECODED_IN_PLACE_BYTES: usize = 256 << 10;
 
-/// The payloads that an engine keeps between two rounds. It reads the others back from the state topic.
+/// The most payloads that an engine keeps between two rounds. It reads the others back from the state topic.
 pub const PAYLOAD_CACHE_BYTES: usize = 16 << 20;
 
 /// The memory of an instance in the engine's maps, without its record.
 pub const INSTANCE_OVERHEAD_BYTES: usize = 300;
 
-/// The instances of all engines in a process. Beyond it, each runs at most [`RUNNING_GUARANTEED`].
-pub const PROCESS_INSTANCE_BYTES_MAX: usize = 512 << 20;
-pub const RUNNING_GUARANTEED: u64 = 1_000;
+/// The instances that an engine runs although the node's budget for jobs has no memory for them, so that none stands still.
+/// Those of the most pipelines that a cluster can have need about 20 MiB.
+pub const RUNNING_GUARANTEED: u64 = 100;
 
 /// A start reads at most this many offsets, and [`RECOVERY_OFFSETS_PER_INSTANCE`] for each running instance. The engine
 /// writes an older record again.
@@ -109,6 +122,9 @@ pub const PAGE_INSTANCES_MAX: usize = 1_000;
 
 /// The instances of one retry or discard, which is one transaction.
 pub const HANDLED_INSTANCES_MAX: usize = 10_000;
+
+/// The retries and discards that a broker works on at a time. Each scans the state topic, and holds some tens of MiB.
+pub const HANDLING_TURNS: usize = 4;
 
 /// The instances that a scan keeps, and their bytes.
 pub const SCAN_INSTANCES_MAX: usize = 50_000;

@@ -1,4 +1,4 @@
-//! A stored job on compactors that are processes of their own: this executable again.
+//! Stored jobs on real compactors. Those that are killed are processes of their own: this executable again.
 
 use std::process::{Child, Command, Stdio};
 
@@ -32,8 +32,7 @@ impl ottla_node::Feature for Counting {
     }
 }
 
-/// Runs until the test has ended, which closes its standard input.
-async fn run_compactor(place: &str) {
+async fn start_compactor(place: &str) -> Node {
     let [id, controller, store] = place.splitn(3, ' ').collect::<Vec<_>>()[..] else {
         panic!("{place}")
     };
@@ -46,7 +45,12 @@ async fn run_compactor(place: &str) {
             ("object-store", store),
         ],
     );
-    let _node = start(&options).await;
+    start(&options).await
+}
+
+/// Runs until the test has ended, which closes its standard input.
+async fn run_compactor(place: &str) {
+    let _node = start_compactor(place).await;
     ottla_env::spawn_blocking(|| std::io::stdin().lines().count()).await.unwrap();
 }
 
@@ -112,5 +116,40 @@ async fn a_job_moves_after_a_hang_and_after_a_kill_and_its_old_workers_are_fence
     };
     timeout(WITHIN, Box::pin(moves)).await.unwrap();
     drop(compactors);
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_joins_gets_half_of_the_running_jobs() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = format!("file://{}", directory.path().display());
+    // This node lacks the kind.
+    let node = start(&options(&[("object-store", &store)])).await;
+    let service = node.service().unwrap();
+    let place = |id: i32| format!("{id} {}@{} {store}", node.node_id(), node.rpc_address());
+    let owner = caller(service, Principal::user("ada"));
+    let mut jobs = Vec::new();
+    for name in ["a", "b", "c", "d"] {
+        jobs.push(service.create_job(&owner, "count", name, "0".into()).await.unwrap());
+    }
+    let until_held_by = async |wanted: [i32; 4]| loop {
+        let mut holders = Vec::new();
+        for job in &jobs {
+            let lease = service.job_status(&owner, *job).await.unwrap().lease;
+            holders.extend(lease.map(|lease| lease.holder.broker.0));
+        }
+        holders.sort_unstable();
+        if holders == wanted {
+            return;
+        }
+        ottla_env::delay(POLL).await;
+    };
+    let first = start_compactor(&place(11)).await;
+    timeout(WITHIN, Box::pin(until_held_by([11; 4]))).await.unwrap();
+    let second = start_compactor(&place(12)).await;
+    timeout(WITHIN, Box::pin(until_held_by([11, 11, 12, 12]))).await.unwrap();
+    first.stop().await.unwrap();
+    timeout(WITHIN, Box::pin(until_held_by([12; 4]))).await.unwrap();
+    second.stop().await.unwrap();
     node.stop().await.unwrap();
 }

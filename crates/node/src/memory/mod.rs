@@ -14,7 +14,7 @@ mod tests;
 use std::fmt;
 
 use ottla_broker::limits::SMALL_FRAME_BYTES;
-use ottla_config::{ByteSize, LoadedConfig, Role};
+use ottla_config::{ByteSize, Config, LoadedConfig, Role};
 use ottla_groups::limits::group_budgets_bytes;
 use ottla_service::memory_limits::{CONNECTIONS, RESPONSES_BYTES, request_budgets_bytes};
 use ottla_storage::budget::MemoryScale;
@@ -25,7 +25,7 @@ use ottla_storage::limits::{
 use crate::http_listeners::HttpListenerOptions;
 use crate::limits::{
     ALLOCATOR_SHARE, CACHE_BYTES_MIN, CACHE_SHARE, CONTROLLER_RESERVE_BYTES, GROWTH_BYTES_MAX,
-    GROWTH_FROM_BYTES, PROCESS_RESERVE_BYTES, SHARED_MACHINE_SHARE,
+    GROWTH_FROM_BYTES, JOBS_BYTES_MAX, PROCESS_RESERVE_BYTES, SHARED_MACHINE_SHARE,
 };
 
 pub use machine::MachineMemory;
@@ -104,6 +104,16 @@ impl MemoryPlan {
     /// follower holds two states while it installs a snapshot.
     pub(crate) fn state_bytes_max(&self) -> u64 {
         self.limit.saturating_sub(self.load_bytes(self.scale)).clamp(self.limit / 4, self.limit / 2)
+    }
+
+    /// The budget of all stored jobs: half of what a load of records leaves, between an eighth and a quarter of the memory.
+    ///
+    /// It is no part of [`Self::all_bytes`], so a node without jobs keeps its full bounds. Jobs use the room of the bounds
+    /// that only floods of requests fill.
+    pub(crate) fn jobs_bytes(&self) -> u64 {
+        let left = self.limit.saturating_sub(self.load_bytes(self.scale));
+        let bytes = (left / 2).clamp(self.limit / 8, self.limit / 4);
+        (bytes / MIB * MIB).clamp(MIB, JOBS_BYTES_MAX)
     }
 
     /// The part of the limit that lets bounds grow beyond their full size.
@@ -190,6 +200,12 @@ impl MemoryPlan {
             )
         })
     }
+}
+
+/// The budget of stored jobs in a node without a plan, such as an embedded one.
+pub(crate) fn unplanned_jobs_bytes(config: &Config) -> usize {
+    let limit = config.node.memory_limit.map_or(GROWTH_FROM_BYTES, |limit| limit.0);
+    (limit / 4).clamp(MIB, JOBS_BYTES_MAX) as usize
 }
 
 fn rounded_up(bytes: u64) -> ByteSize {

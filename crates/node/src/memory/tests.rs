@@ -52,6 +52,17 @@ fn above_four_gibibytes_the_bounds_on_records_grow_and_leave_the_state_its_half(
 }
 
 #[test]
+fn the_budget_of_jobs_follows_the_limit_and_fits_beside_a_load_of_records() {
+    let budgets =
+        [512, 1_024, 4_096, 32 << 10, 512 << 10].map(|limit| plan(limit, "").0.jobs_bytes());
+    assert_eq!(budgets.map(|bytes| bytes / MIB), [64, 160, 1_024, 8_192, 8_192]);
+    for limit_mib in (1_024..9_000).step_by(211) {
+        let (plan, _) = plan(limit_mib, "");
+        assert!(plan.load_bytes(plan.scale) + plan.jobs_bytes() <= limit_mib * MIB, "{plan}");
+    }
+}
+
+#[test]
 fn chosen_values_are_printed_and_valid_as_settings() {
     let printed = plan(1_024, "").1.to_toml(false);
     for line in ["budget_bytes = \"128MiB\"", "\nbytes = \"128MiB\"", "connections_max = 2500"] {

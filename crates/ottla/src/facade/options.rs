@@ -61,6 +61,7 @@ pub struct WriteSettings {
     security: SecurityOptions,
     operator: OperatorOptions,
     features: NodeFeatures,
+    job_memory_bytes: usize,
 }
 
 impl WriteSettings {
@@ -89,6 +90,7 @@ impl NodeOptions {
                 security: options.security,
                 operator: options.operator,
                 features: options.features,
+                job_memory_bytes: options.jobs.memory_bytes,
             },
             cache_bytes: options.cache_bytes,
             merge: options.jobs.merge,
@@ -121,6 +123,7 @@ impl NodeOptions {
                 merge: self.merge,
                 sweep: self.sweep,
                 condemned_delay: self.condemned_delay,
+                memory_bytes: self.write.job_memory_bytes,
             },
             features: self.write.features,
             write: self.write.write,

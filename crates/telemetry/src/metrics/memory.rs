@@ -18,6 +18,7 @@ group! {
         /// yet), groups (consumer groups and their members), group_requests (requests queued for
         /// their group, and offset commits until answered), connections (socket read buffers),
         /// backlogs (requests that were read ahead after a pause of the broker),
+        /// jobs (records and state of pipelines, links, tables and other stored jobs),
         /// idle_buffers (large buffers that are kept for the next reads),
         /// http_bodies (HTTP requests), http_answers (large HTTP responses not read yet), rest_pages
         /// (records for HTTP clients). The sizes of state and view are estimated from their entry

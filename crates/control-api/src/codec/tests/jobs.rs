@@ -2,15 +2,20 @@
 
 use ottla_format::command::{JobCheckpoint, JobDefinition, JobRefusal};
 use ottla_format::state::JobEntry;
-use ottla_model::Principal;
+use ottla_model::{BrokerAuthor, BrokerEpoch, BrokerId, Principal};
 
 use super::*;
-use crate::{JobStatus, JobSummary};
+use crate::{JobHostReport, JobHosts, JobStatus, JobSummary, ListedJobHost};
 
 const JOB: JobId = JobId((1 << 32) + 300);
 
+fn host_report() -> JobHostReport {
+    let author = BrokerAuthor { broker: BrokerId(3), epoch: BrokerEpoch(300) };
+    JobHostReport { author, kinds: vec!["mirror".into()], declined: [JOB].into() }
+}
+
 pub(super) fn queries() -> Vec<Query> {
-    vec![Query::Jobs, Query::Job(JOB)]
+    vec![Query::Jobs, Query::Job(JOB), Query::ReportJobHost(host_report())]
 }
 
 pub(super) fn results() -> Vec<QueryResult> {
@@ -33,7 +38,15 @@ pub(super) fn results() -> Vec<QueryResult> {
         checkpoint: JobCheckpoint { revision: 300, bytes: "7".into() },
         failure: Some("no such topic".into()),
     };
-    vec![QueryResult::Jobs(vec![summary]), QueryResult::Job(Some(JobStatus { entry, lease: None }))]
+    let hosts = JobHosts {
+        hosts: vec![ListedJobHost { report: host_report(), age_ms: 12_000 }],
+        holders: [(JOB, BrokerId(4))].into(),
+    };
+    vec![
+        QueryResult::Jobs(vec![summary]),
+        QueryResult::Job(Some(JobStatus { entry, lease: None })),
+        QueryResult::JobHosts(hosts),
+    ]
 }
 
 pub(super) fn replies() -> Vec<CommandReply> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
 use ottla_client::kafka::error_text;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::AppendCopies;
@@ -23,12 +23,13 @@ use tokio::time::{Instant, sleep_until};
 
 use super::fetcher::BrokerFetch;
 use super::health::ProblemSubject;
+use super::memory::{BufferedResponses, covers, is_in_the_way, next_fetch_bytes};
 use super::partition::{FollowedPartition, PartVerdict};
 use super::{CopyPlan, LinkRun};
 use crate::error::{LinkError, LinkResult};
 use crate::limits::{
     CALLS_AT_ONCE, FETCH_BYTES, FETCH_PAUSE, FETCH_PAUSE_PER_PARTITION, FETCH_WAIT, FETCHES_BYTES,
-    HEALTH_INTERVAL, OBJECT_BYTES, OBJECT_LINGER, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
+    HEALTH_INTERVAL, OBJECT_BYTES, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
 };
 use crate::records::ComparedRecords;
 use crate::reports::EXPIRED;
@@ -52,8 +53,7 @@ pub struct Copier<'a> {
     brokers: BTreeMap<i32, BrokerLane>,
     fetches: FuturesUnordered<BoxFuture<'static, (BrokerFetch, LinkResult<Vec<SourcePart>>)>>,
     buffer: CopyBuffer,
-    /// The time at which the buffer is uploaded; `None` while it is empty.
-    buffer_due: Option<Instant>,
+    buffered: BufferedResponses,
     uploads: FuturesOrdered<BoxFuture<'static, Result<AppendCopies, MergeError>>>,
     /// The time from which the rate limit allows the next fetch.
     rate_allows: Instant,
@@ -66,6 +66,8 @@ struct BrokerLane {
     is_busy: bool,
     connection: Option<SourceConnection>,
     not_before: Instant,
+    /// The most bytes that the next fetch needs.
+    next_bytes: usize,
     /// The next fetch begins behind this partition, so that none starves.
     last_served: Option<PartitionId>,
     /// The error of the last fetch, and the time since which there are errors.
@@ -91,7 +93,7 @@ impl<'a> Copier<'a> {
             brokers: BTreeMap::new(),
             fetches: FuturesUnordered::new(),
             buffer: CopyBuffer::default(),
-            buffer_due: None,
+            buffered: BufferedResponses::default(),
             uploads: FuturesOrdered::new(),
             rate_allows: Instant::now(),
             missed: Vec::new(),
@@ -106,7 +108,7 @@ impl<'a> Copier<'a> {
             self.progress.note();
             self.start_upload();
             self.start_fetches();
-            let upload_due = self.buffer_due.filter(|_| self.uploads.is_empty());
+            let upload_due = self.buffered.due.filter(|_| self.uploads.is_empty());
             let result = tokio::select! {
                 biased;
                 Some(uploaded) = self.uploads.next() => self.commit(uploaded).await,
@@ -187,6 +189,7 @@ impl<'a> Copier<'a> {
                 is_busy: false,
                 connection: None,
                 not_before: Instant::now(),
+                next_bytes: next_fetch_bytes(0, false),
                 last_served: None,
                 failing: None,
             });
@@ -196,6 +199,7 @@ impl<'a> Copier<'a> {
             let wanted = ids.iter().map(|id| &self.partitions[id]);
             let wanted = wanted
                 .map(|one| SourceFetch { partition: one.source.clone(), offset: one.wanted() });
+            let bytes_max = bytes_max.min(lane.next_bytes);
             let fetch = BrokerFetch {
                 link: Arc::clone(&self.shared.link),
                 broker,
@@ -205,6 +209,7 @@ impl<'a> Copier<'a> {
                 terms: FetchTerms { bytes_max, wait: FETCH_WAIT, is_committed_only: false },
                 wanted: wanted.collect(),
                 ids,
+                memory: self.shared.memory.separate().empty_reservation(),
             };
             self.fetches.push(Box::pin(fetch.run()));
         }
@@ -229,6 +234,7 @@ impl<'a> Copier<'a> {
             Err(error) => {
                 lane.failing = Some((error, failing_since));
                 lane.not_before = now + RETRY_PAUSE;
+                lane.next_bytes = next_fetch_bytes(0, false);
                 for id in &fetch.ids {
                     self.partitions
                         .entry(*id)
@@ -239,22 +245,24 @@ impl<'a> Copier<'a> {
             }
         };
         let bytes: usize = parts.iter().map(|part| part.records.len()).sum();
-        let served = fetch.ids.iter().zip(&parts).filter(|(_, part)| !part.records.is_empty());
-        lane.last_served = served.map(|(id, _)| *id).next_back().or(lane.last_served);
         let buffered = self.buffer.bytes();
-        let doubtful = self.accept(&fetch, &parts);
+        let doubtful = self.accept(&mut fetch, &parts);
+        let served = fetch.ids.iter().zip(&parts).filter(|(_, part)| !part.records.is_empty());
+        let last_served = served.map(|(id, _)| *id).next_back();
         // A response without new records can be as large as any, and can come at once.
         let is_full = bytes >= fetch.terms.bytes_max / 4 && self.buffer.bytes() > buffered;
         let pause = FETCH_PAUSE + FETCH_PAUSE_PER_PARTITION * fetch.ids.len() as u32;
-        self.brokers
-            .entry(fetch.broker)
-            .and_modify(|lane| lane.not_before = if is_full { now } else { now + pause });
+        self.brokers.entry(fetch.broker).and_modify(|lane| {
+            lane.not_before = if is_full { now } else { now + pause };
+            lane.next_bytes = next_fetch_bytes(bytes, is_full);
+            lane.last_served = last_served.or(lane.last_served);
+        });
         if let Some(rate) = self.shared.link.settings.rate {
             self.rate_allows =
                 self.rate_allows.max(now) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         }
-        if self.buffer.bytes() > 0 {
-            self.buffer_due.get_or_insert(now + OBJECT_LINGER);
+        if self.buffer.bytes() > buffered {
+            self.buffered.add(fetch.memory.take(), now);
         }
         self.note_gaps(&fetch).await?;
         self.compare(doubtful).await
@@ -291,9 +299,18 @@ impl<'a> Copier<'a> {
     }
 
     /// Buffers the records of a response. Returns the batches to compare with stored ones.
-    fn accept(&mut self, fetch: &BrokerFetch, parts: &[SourcePart]) -> Vec<(PartitionId, Bytes)> {
+    ///
+    /// The partitions for which there is no memory are removed from the fetch.
+    fn accept(
+        &mut self,
+        fetch: &mut BrokerFetch,
+        parts: &[SourcePart],
+    ) -> Vec<(PartitionId, Bytes)> {
         let mut doubtful = Vec::new();
+        let buffered = self.buffer.bytes();
+        let mut accepted = 0;
         for ((id, wanted), part) in fetch.ids.iter().zip(&fetch.wanted).zip(parts) {
+            accepted += 1;
             // The partition may have moved to another lane, or have begun again.
             let is_current = |one: &&mut FollowedPartition| {
                 one.wanted() == wanted.offset && one.leader() == Some(fetch.broker)
@@ -315,7 +332,12 @@ impl<'a> Copier<'a> {
                 }
                 PartVerdict::Stop(reason) => self.stop(*id, reason),
             }
+            let added = self.buffer.bytes() - buffered;
+            if !covers(&mut fetch.memory, added) && added > 2 * fetch.terms.bytes_max {
+                break;
+            }
         }
+        fetch.ids.truncate(accepted);
         doubtful
     }
 
@@ -351,13 +373,13 @@ impl<'a> Copier<'a> {
     /// Uploads a full buffer beside others, and one that has lingered after them.
     fn start_upload(&mut self) {
         let is_full = self.buffer.bytes() >= OBJECT_BYTES && self.uploads.len() < UPLOADS_MAX;
-        let is_due =
-            self.uploads.is_empty() && self.buffer_due.is_some_and(|due| Instant::now() >= due);
-        if is_full || is_due {
-            self.buffer_due = None;
+        let is_due = self.buffered.due.is_some_and(|due| Instant::now() >= due)
+            || is_in_the_way(self.buffer.bytes(), &self.shared.memory);
+        if is_full || (is_due && self.uploads.is_empty()) {
+            let memory = std::mem::take(&mut self.buffered);
             let upload =
                 std::mem::take(&mut self.buffer).upload(self.parts, self.progress, self.lease);
-            self.uploads.push_back(Box::pin(upload));
+            self.uploads.push_back(Box::pin(upload.inspect(move |_| drop(memory))));
         }
     }
 
@@ -377,7 +399,7 @@ impl<'a> Copier<'a> {
         }
         self.uploads = FuturesOrdered::new();
         self.buffer = CopyBuffer::default();
-        self.buffer_due = None;
+        self.buffered = BufferedResponses::default();
         self.partitions.clear();
         self.shared.is_plan_stale.notify_one();
         Ok(())

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
+use ottla_jobs::JobReservation;
 use ottla_model::{HostPort, PartitionId};
 use tokio::time::{Instant, sleep_until};
 
@@ -22,13 +23,20 @@ pub struct BrokerFetch {
     pub ids: Vec<PartitionId>,
     /// One for each id.
     pub wanted: Vec<SourceFetch>,
+    /// Empty at the start, and afterwards the memory of the response.
+    pub memory: JobReservation,
 }
 
 impl BrokerFetch {
     /// Returns itself, and a part for each partition. One whose offset is out of range has the source's log start.
     pub async fn run(mut self) -> (Self, LinkResult<Vec<SourcePart>>) {
         sleep_until(self.not_before).await;
+        let wanted = self.terms.bytes_max;
+        self.memory.grow(wanted.min(self.memory.account().portion())).await;
+        self.terms.bytes_max = self.memory.grow_up_to(wanted);
         let parts = self.parts().await;
+        // The first batch of a response can exceed its bound.
+        self.memory.resize(parts.iter().flatten().map(|part| part.records.len()).sum());
         (self, parts)
     }
 

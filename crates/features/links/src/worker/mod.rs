@@ -3,7 +3,7 @@
 //! | Module | Loop |
 //! | --- | --- |
 //! | `topics` | creates, grows, configures and stops mirrors; publishes the topics to copy |
-//! | `copier`, `partition`, `fetcher` | copies records |
+//! | `copier`, `partition`, `fetcher`, `memory` | copies records |
 //! | `tombstones` | checks compacted mirrors that the source's key compaction has overtaken |
 //! | `offsets` | copies the offsets of groups |
 //! | `extras` | copies ACLs, quotas and schemas |
@@ -16,21 +16,22 @@ mod copier;
 mod extras;
 mod fetcher;
 mod health;
+mod memory;
 mod offsets;
 mod partition;
 mod tombstones;
 mod topics;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_control_api::{LINK_JOB_KIND, LinkHealth};
-use ottla_env::delay;
 use ottla_format::command::WorkOwner;
-use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms};
+use ottla_jobs::{
+    Job, JobError, JobKind, JobMemoryAccount, JobProgress, JobRun, JobStep, JobTerms,
+};
 use ottla_model::{AclOperation, HostPort};
 use ottla_service::{MirrorService, Service};
 use ottla_storage::merge::{MergeLease, MergeParts};
@@ -46,28 +47,21 @@ use crate::limits::PAUSE_PER_WORK;
 use crate::sealing::LinkSecret;
 use crate::settings::{CheckedLink, StoredLink};
 
-/// A node asks for a further link so much later for each one that it runs. So links spread over the nodes.
-const HANDICAP_PER_LINK: Duration = Duration::from_secs(3);
-
-/// The handicap grows for this many links.
-const HANDICAPS_MAX: u32 = 5;
-
 /// The job of links, on a node with a broker.
 pub fn link_job(service: Weak<Service>, parts: MergeParts, secret: LinkSecret) -> JobKind {
     let terms = JobTerms {
         back_off_max: Duration::from_secs(10),
         lease_min: Duration::from_secs(60),
         writes_objects: true,
+        step_bytes: 0,
         ..JobTerms::new(LINK_JOB_KIND, Duration::from_millis(500))
     };
-    let running = Arc::<AtomicU32>::default();
     JobKind::new(terms, move |progress| LinkJob {
         service: Weak::clone(&service),
         parts: parts.clone(),
         secret: secret.clone(),
         progress,
         lease: None,
-        running: Arc::clone(&running),
     })
 }
 
@@ -77,17 +71,6 @@ struct LinkJob {
     secret: LinkSecret,
     progress: JobProgress,
     lease: Option<MergeLease>,
-    /// The number of links that this node runs.
-    running: Arc<AtomicU32>,
-}
-
-/// Counts a link as running until it is dropped.
-struct RunningLink(Arc<AtomicU32>);
-
-impl Drop for RunningLink {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 /// The topics to copy, and the brokers that lead them.
@@ -107,18 +90,12 @@ struct LinkRun {
     is_plan_stale: Notify,
     board: HealthBoard,
     unchecked: UncheckedMirrors,
+    /// Each fetch and each check of tombstones has a separate account beside this one.
+    memory: JobMemoryAccount,
 }
 
 #[async_trait]
 impl Job for LinkJob {
-    async fn acquire(&mut self, run: &mut JobRun) -> Result<bool, JobError> {
-        if run.lease().is_none() {
-            delay(HANDICAP_PER_LINK * self.running.load(Ordering::Relaxed).min(HANDICAPS_MAX))
-                .await;
-        }
-        Ok(run.acquire(run.job()).await?.lease().is_some())
-    }
-
     async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
         let definition = run.definition().expect("a link is a stored job");
         let link = StoredLink::decode(&definition.spec)?.open(&definition.name, &self.secret)?;
@@ -130,11 +107,10 @@ impl Job for LinkJob {
             is_plan_stale: Notify::new(),
             board: HealthBoard::new(LinkHealth::decode(run.checkpoint())),
             unchecked: UncheckedMirrors::default(),
+            memory: run.memory(),
         };
         shared.mirrors()?;
         let lease = MergeLease::of_run(run, &mut self.lease).ok_or(JobError::LeaseOver)?;
-        self.running.fetch_add(1, Ordering::Relaxed);
-        let _running = RunningLink(Arc::clone(&self.running));
         let copier = Copier::new(&shared, &self.parts, &self.progress, lease);
         tokio::select! {
             biased;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{MirrorConfigs, PartitionBounds};
 use ottla_env::delay;
+use ottla_jobs::{JobMemoryAccount, JobReservation};
 use ottla_model::{Offset, PartitionId, TopicId};
 use ottla_service::MirrorService;
 use tokio::sync::Mutex;
@@ -20,7 +21,9 @@ use super::health::ProblemSubject;
 use super::{LinkRun, pause_after};
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::{MirroredTopic, pending_check};
-use crate::limits::{CHECK_WAIT_MAX, CHECKED_KEYS_MAX, RETRY_PAUSE};
+use crate::limits::{
+    CHECK_STEP_BYTES, CHECK_WAIT_MAX, CHECKED_KEY_BYTES, CHECKED_KEYS_MAX, RETRY_PAUSE,
+};
 use crate::records::{ComparedRecords, OffsetContent};
 use crate::source::{EARLIEST, LATEST, SourceCluster, SourcePartition};
 
@@ -89,7 +92,7 @@ async fn check_topic(
     topic: &MirroredTopic,
 ) -> LinkResult<()> {
     let mirrors = &shared.mirrors()?;
-    let mut check = KeyCheck { mirrors, source, topic };
+    let mut check = KeyCheck { mirrors, source, topic, memory: shared.memory.separate() };
     let gaps = shared.unchecked.gaps(topic.local.id).await;
     let Some(compared) = check.until_copied().await? else { return Ok(()) };
     for (id, partition) in topic.partitions() {
@@ -127,9 +130,16 @@ struct KeyCheck<'a> {
     mirrors: &'a MirrorService,
     source: &'a mut SourceCluster,
     topic: &'a MirroredTopic,
+    memory: JobMemoryAccount,
 }
 
 impl KeyCheck<'_> {
+    /// Counts the keys so far, and waits for the memory of one comparison.
+    async fn reserve(&self, keys: &UnmatchedKeys) -> JobReservation {
+        self.memory.keep(keys.offsets.len() * CHECKED_KEY_BYTES);
+        self.memory.reserve(CHECK_STEP_BYTES).await
+    }
+
     /// The bounds of the mirror, once it has all that the source has now. `None` if that takes too long.
     async fn until_copied(&mut self) -> LinkResult<Option<BTreeMap<PartitionId, PartitionBounds>>> {
         let partitions: Vec<_> = self.topic.partitions().map(|(_, source)| source).collect();
@@ -161,6 +171,7 @@ impl KeyCheck<'_> {
         let own_start = positions.get(&id).map_or(end, |own| own.bounds.log_start);
         let mut from = starts.into_iter().fold(own_start, Offset::max);
         while from < end {
+            let _memory = self.reserve(keys).await;
             let own = self.read_own(id, from).await?;
             let theirs = ComparedRecords::of_source(self.source, partition, from).await?;
             let theirs = theirs.map_err(LinkError::of_source)?;
@@ -181,6 +192,7 @@ impl KeyCheck<'_> {
         keys: &mut UnmatchedKeys,
     ) -> LinkResult<()> {
         while from < end && !keys.offsets.is_empty() {
+            let _memory = self.reserve(keys).await;
             let own = self.read_own(id, from).await?;
             let Some(until) = own.end.filter(|until| *until > from) else { break };
             for (offset, content) in own.by_offset.range(from..) {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use ottla_env::delay;
+use ottla_jobs::JobMemoryAccount;
 use ottla_model::Offset;
 use ottla_service::ServiceErrorKind;
 use ottla_service::owned::OwnedHold;
@@ -13,7 +14,7 @@ use super::layout::{EngineLayout, InputTopic};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{PipelineJudge, ResultPlace};
 use crate::limits::READ_PAUSE;
-use crate::log::{InputPosition, LogFetchError, LogReader, PipelineAccess};
+use crate::log::{InputPosition, LogFetchError, LogReader, PipelineAccess, ReadReservation};
 use crate::messages::LogRecord;
 use crate::reports::PipelineNotice;
 use crate::stored::{PipelineProgress, TopicPositions};
@@ -25,6 +26,9 @@ pub(super) struct InputPartition {
     /// The position of its next fetch.
     pub position: InputPosition,
     pub records: VecDeque<LogRecord>,
+    /// The memory of the fetch that those come from. One record keeps its whole batch.
+    bytes: usize,
+    last_stable: i64,
     /// Its high watermark at the mark of [`EngineInputs`].
     marked_end: i64,
     high_watermark: i64,
@@ -59,6 +63,7 @@ impl<'a> EngineInputs<'a> {
         access: PipelineAccess<'a>,
         layout: EngineLayout,
         progress: &mut PipelineProgress,
+        memory: &JobMemoryAccount,
     ) -> Self {
         let mut results = Vec::new();
         for (slot, topic) in &layout.results {
@@ -77,7 +82,7 @@ impl<'a> EngineInputs<'a> {
         }
         Self {
             access,
-            reader: LogReader::new(access),
+            reader: LogReader::within(access, memory),
             source_error: layout.source.as_ref().err().cloned(),
             layout,
             results,
@@ -123,15 +128,22 @@ impl<'a> EngineInputs<'a> {
         let positions: Vec<InputPosition> = inputs.iter().map(|input| input.position).collect();
         let mut failures = Vec::new();
         let mut has_advanced = false;
-        for (input, fetched) in inputs.iter_mut().zip(self.reader.fetch(&positions, wait).await) {
+        let is_behind = inputs.iter().any(|input| input.position.offset < input.last_stable);
+        let fetched = self.reader.fetch(&positions, wait, is_behind).await;
+        for (input, fetched) in inputs.iter_mut().zip(fetched) {
             match fetched {
                 Ok(fetch) => {
                     has_advanced |= fetch.next > input.position.offset;
                     input.records = fetch.records.into();
+                    input.bytes = fetch.bytes;
+                    input.last_stable = fetch.bounds.last_stable.0;
                     input.position.offset = fetch.next;
                     input.high_watermark = fetch.bounds.high_watermark.0;
                 }
-                Err(error) => failures.push((input.slot, input.position, error)),
+                Err(error) => {
+                    input.last_stable = 0;
+                    failures.push((input.slot, input.position, error));
+                }
             }
         }
         // A fetch that a quota has refused has no offsets.
@@ -145,7 +157,7 @@ impl<'a> EngineInputs<'a> {
             self.mark = Some(judge.now.steady);
             self.results.iter_mut().for_each(|input| input.marked_end = input.high_watermark);
         }
-        if !has_advanced && !failures.is_empty() {
+        if !has_advanced && (is_behind || !failures.is_empty()) {
             delay(READ_PAUSE).await;
         }
         for (slot, position, error) in failures {
@@ -154,6 +166,26 @@ impl<'a> EngineInputs<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// The memory of the last fetch.
+    pub fn take_memory(&mut self) -> Option<ReadReservation> {
+        self.reader.take_memory()
+    }
+
+    /// Drops the records that are not judged yet, as far as they exceed a bound. They are fetched again. Returns the memory
+    /// of the others.
+    pub fn trim(&mut self, bytes_max: usize) -> usize {
+        let mut kept = 0;
+        for input in self.results.iter_mut().chain(&mut self.source) {
+            if !input.records.is_empty() && kept + input.bytes <= bytes_max {
+                kept += input.bytes;
+            } else {
+                input.position.offset = input.judged_until();
+                input.records = VecDeque::new();
+            }
+        }
+        kept
     }
 
     /// Notes how far the results are judged.
@@ -266,6 +298,8 @@ fn partitions_of(
         slot,
         position: InputPosition { topic: topic.id, partition, offset: positions.get(partition) },
         records: VecDeque::new(),
+        bytes: 0,
+        last_stable: 0,
         marked_end: 0,
         high_watermark: 0,
         is_blocked: false,

@@ -5,17 +5,18 @@
 //! | --- | --- |
 //! | `session` | the loop of fetches, decisions and commits |
 //! | `inputs` | the fetched records of the source and of the result topics |
+//! | `round_memory` | the part of the node's memory budget that one round holds |
 //! | `watch` | beside that loop: the lease, the topics, the groups of the workers, and the checkpoint |
 //! | `layout` | the topics of a session. A change of one ends the session |
 
 mod inputs;
 mod layout;
+mod round_memory;
 mod session;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -40,14 +41,13 @@ pub(crate) const CLIENT_ID: &str = "ottla-pipeline";
 pub fn pipeline_job(service: Weak<Service>) -> JobKind {
     let terms = JobTerms {
         back_off_max: Duration::from_secs(5),
+        step_bytes: 0,
         ..JobTerms::new(PIPELINE_KIND, JOB_INTERVAL)
     };
-    let memory = Arc::<AtomicUsize>::default();
     JobKind::new(terms, move |progress| PipelineJob {
         service: Weak::clone(&service),
         lasting: LastingParts {
             progress,
-            memory: Arc::clone(&memory),
             rejected: BTreeMap::new(),
             fences: FruitlessFences::default(),
         },
@@ -62,8 +62,6 @@ struct PipelineJob {
 /// The parts that outlast a session.
 struct LastingParts {
     progress: JobProgress,
-    /// The bytes that all engines of this process keep.
-    memory: Arc<AtomicUsize>,
     /// The results with an output that its topic has rejected, each with the reason.
     rejected: BTreeMap<ResultPlace, String>,
     fences: FruitlessFences,
@@ -165,12 +163,13 @@ async fn work(
         mark,
         progress: lasting.progress.clone(),
     };
-    let mut session =
-        Box::pin(EngineSession::start(access, writer, documents, layout, lasting)).await?;
+    let PipelineAccess { service, caller, .. } = access;
+    let start = EngineSession::start(access, writer, documents, layout, lasting, run.memory());
+    let mut session = service.timed(caller, Box::pin(start)).await?;
     tokio::select! {
         biased;
         never = Box::pin(watch.run(run)) => never,
-        ended = Box::pin(session.run(&board)) => ended,
+        ended = service.timed(caller, Box::pin(session.run(&board))) => ended,
     }
 }
 

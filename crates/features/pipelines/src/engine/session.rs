@@ -2,12 +2,15 @@
 //!
 //! A round takes all that has arrived during the one before, and waits for nothing more. So it costs two sequential
 //! commits of the control plane, whatever its size. A round without a change writes nothing.
+//!
+//! A round holds working memory of the node's budget, and ends early when it gets no more. Between rounds an engine keeps its
+//! running instances, then unjudged records, then payloads, as far as the budget allows. It reads the last two again if needed.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_jobs::JobMemoryAccount;
 use ottla_service::ClientTopic;
 use ottla_service::owned::OwnedHold;
 use tokio::time::Instant;
@@ -15,14 +18,15 @@ use tokio::time::Instant;
 use super::LastingParts;
 use super::inputs::EngineInputs;
 use super::layout::EngineLayout;
+use super::round_memory::RoundMemory;
 use super::watch::EngineBoard;
 use crate::error::PipelineResult;
 use crate::judge::{
     JudgeTime, MissingPayload, PipelineJudge, RecoveredInstances, ResultPlace, TargetPartition,
 };
 use crate::limits::{
-    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, PROCESS_INSTANCE_BYTES_MAX,
-    REJECTED_RESULTS_MAX, ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
+    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, REJECTED_RESULTS_MAX, ROUND_BYTES,
+    ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
 };
 use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
 use crate::stored::{
@@ -43,13 +47,20 @@ pub(super) struct EngineSession<'a> {
     committed: PipelineProgress,
     /// The holds that this session has stored, and when.
     holds: Option<(Vec<OwnedHold>, Instant)>,
-    /// Its part of the process's count.
-    memory_bytes: usize,
+    memory: JobMemoryAccount,
+}
+
+/// The memory of an engine between two rounds.
+struct KeptMemory {
+    /// Its instances have all that it may keep.
+    is_short: bool,
+    /// Its unjudged records and its payloads.
+    record_bytes: usize,
 }
 
 impl Drop for EngineSession<'_> {
     fn drop(&mut self) {
-        self.lasting.memory.fetch_sub(self.memory_bytes, Ordering::Relaxed);
+        self.memory.keep(0);
     }
 }
 
@@ -61,6 +72,7 @@ impl<'a> EngineSession<'a> {
         documents: PipelineDocuments,
         layout: EngineLayout,
         lasting: &'a mut LastingParts,
+        memory: JobMemoryAccount,
     ) -> PipelineResult<Self> {
         let (state_topic, state) = access.state(&documents).await?;
         let mut ends = BTreeMap::new();
@@ -73,7 +85,7 @@ impl<'a> EngineSession<'a> {
                 ends.insert(TargetPartition { target, partition }, bounds.high_watermark.0);
             }
         }
-        let mut payloads = LogReader::new(access);
+        let mut payloads = LogReader::within(access, &memory);
         let mut recovered = RecoveredInstances::default();
         let offsets = documents.progress.floor..state[RUNNING_PARTITION as usize].high_watermark.0;
         let progress = &lasting.progress;
@@ -82,6 +94,7 @@ impl<'a> EngineSession<'a> {
             recovered.add(&record);
         };
         payloads.scan(&state_topic, RUNNING_PARTITION, offsets, &mut add).await?;
+        drop(payloads.take_memory());
         let committed = documents.progress.clone();
         let mut judge = PipelineJudge::new(
             documents,
@@ -93,7 +106,7 @@ impl<'a> EngineSession<'a> {
         let began = Instant::now();
         let recover = move || judge.recover(recovered).map(|()| judge);
         let mut judge = access.service.work_for(access.caller, recover).await?;
-        let inputs = EngineInputs::new(access, layout, &mut judge.documents.progress);
+        let inputs = EngineInputs::new(access, layout, &mut judge.documents.progress, &memory);
         Ok(Self {
             access,
             lasting,
@@ -105,12 +118,13 @@ impl<'a> EngineSession<'a> {
             began,
             committed,
             holds: None,
-            memory_bytes: 0,
+            memory,
         })
     }
 
     /// Works until the board asks for the end, or the session has to start again. It leaves no transaction open.
     pub async fn run(&mut self, board: &EngineBoard) -> PipelineResult<()> {
+        let mut kept = self.trim_kept();
         loop {
             self.lasting.progress.note();
             self.set_time();
@@ -119,7 +133,7 @@ impl<'a> EngineSession<'a> {
             if let Some(end) = board.exchange(&mut self.judge, source_error, self.holds.is_some()) {
                 return end;
             }
-            let is_memory_short = self.count_memory() > PROCESS_INSTANCE_BYTES_MAX;
+            let is_memory_short = kept.is_short;
             let has_room = self.judge.has_room(is_memory_short);
             let has_work = self.judge.has_work(is_memory_short)
                 || self.inputs.has_results()
@@ -128,8 +142,14 @@ impl<'a> EngineSession<'a> {
             if !self.inputs.fetch(&mut self.judge, has_room, wait).await? {
                 return Ok(());
             }
+            let mut round = RoundMemory::new(&self.memory);
+            round.add_read(self.inputs.take_memory());
+            if has_work {
+                round.reserve_unless_read(kept.record_bytes).await;
+            }
             self.set_time();
-            self.decide(is_memory_short).await?;
+            self.decide(is_memory_short, &mut round).await?;
+            round.settle(self.judge.round_bytes());
             if let Err(RoundFailure { error, rejected }) = Box::pin(self.commit()).await {
                 self.writer.abort().await;
                 if rejected.is_empty() {
@@ -139,6 +159,7 @@ impl<'a> EngineSession<'a> {
                 self.lasting.rejected.extend(rejected.into_iter().take(room));
                 return Ok(());
             }
+            kept = self.trim_kept();
         }
     }
 
@@ -147,11 +168,15 @@ impl<'a> EngineSession<'a> {
         self.judge.now = JudgeTime { wall: self.access.service.now().0, steady };
     }
 
-    /// Updates the count of the process, and returns it.
-    fn count_memory(&mut self) -> usize {
-        let before = std::mem::replace(&mut self.memory_bytes, self.judge.memory_bytes());
-        self.lasting.memory.fetch_add(self.memory_bytes, Ordering::Relaxed);
-        self.lasting.memory.fetch_sub(before, Ordering::Relaxed) - before
+    /// Drops what the budget does not allow between two rounds, and states the rest.
+    fn trim_kept(&mut self) -> KeptMemory {
+        let instance_bytes = self.judge.memory_bytes() - self.judge.payloads.bytes();
+        let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
+        let input_bytes = self.inputs.trim(spare);
+        self.judge.payloads.trim(spare - input_bytes);
+        let record_bytes = input_bytes + self.judge.payloads.bytes();
+        self.memory.keep(instance_bytes + record_bytes);
+        KeptMemory { is_short: spare == 0, record_bytes }
     }
 
     /// The longest wait of the next fetch.
@@ -168,24 +193,33 @@ impl<'a> EngineSession<'a> {
     }
 
     /// The decisions of one round.
-    async fn decide(&mut self, is_memory_short: bool) -> PipelineResult<()> {
+    async fn decide(
+        &mut self,
+        is_memory_short: bool,
+        round: &mut RoundMemory,
+    ) -> PipelineResult<()> {
         let mut reads = 0;
         let mut decisions = 0;
         let allowance = self.access.service.produce_allowance(self.access.caller, ROUND_QUOTA_TIME);
         let bytes_max = allowance.map_or(ROUND_BYTES, |bytes| bytes.clamp(1, ROUND_BYTES));
-        while decisions < ROUND_DECISIONS_MAX && self.judge.has_round_room(bytes_max) {
+        while decisions < ROUND_DECISIONS_MAX && self.judge.round_bytes() < bytes_max {
             match self.decide_one(is_memory_short) {
                 Ok(false) => break,
                 Ok(true) => {
                     decisions += 1;
+                    if !round.covers(self.judge.round_bytes()) {
+                        break;
+                    }
                     if decisions % DECISIONS_PER_TURN == 0 {
                         tokio::task::yield_now().await;
                     }
                 }
-                Err(_) if reads >= ROUND_READS_MAX && decisions > 0 => break,
+                Err(_) if decisions > 0 && (reads >= ROUND_READS_MAX || !round.can_read()) => break,
                 Err(MissingPayload(offset)) => {
                     reads += 1;
+                    round.settle(self.judge.round_bytes());
                     self.load_payloads(offset).await?;
+                    round.add_read(self.payloads.take_memory());
                 }
             }
         }

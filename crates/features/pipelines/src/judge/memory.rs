@@ -5,10 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use super::{MissingPayload, RoundWrites, TargetPartition};
-use crate::limits::{
-    INSTANCE_OVERHEAD_BYTES, PAYLOAD_CACHE_BYTES, RECOVERY_OFFSETS_MIN,
-    RECOVERY_OFFSETS_PER_INSTANCE,
-};
+use crate::limits::{INSTANCE_OVERHEAD_BYTES, RECOVERY_OFFSETS_MIN, RECOVERY_OFFSETS_PER_INSTANCE};
 use crate::stored::{self, InstanceId, InstanceRecord, RUNNING_PARTITION};
 
 /// The memory of a cached payload besides its bytes.
@@ -142,13 +139,12 @@ impl PayloadCache {
         self.values.get(&offset).map(Option::as_ref).ok_or(MissingPayload(offset))
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Drops the oldest payloads beyond the bound, or all. Only between two rounds.
-    pub(super) fn trim(&mut self, drops_all: bool) {
-        let bytes_max = if drops_all { 0 } else { PAYLOAD_CACHE_BYTES };
+    /// Drops the oldest payloads beyond a bound. Only between two rounds.
+    pub fn trim(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max
             && let Some(offset) = self.order.pop_front()
         {

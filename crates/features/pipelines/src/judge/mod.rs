@@ -43,7 +43,7 @@ pub(crate) use self::workers::{LaneSighting, StageSighting, TaskHolder};
 pub(crate) use self::writes::{
     HISTORY_TARGET, RoundWrites, STATE_TARGET, TargetPartition, TargetTopic, TargetTopics,
 };
-use crate::limits::RUNNING_GUARANTEED;
+use crate::limits::{PAYLOAD_CACHE_BYTES, RUNNING_GUARANTEED};
 use crate::messages::{LogRecord, is_of_type, source_json};
 use crate::reports::{InstanceEventKind, StageHealth};
 use crate::stored::{
@@ -110,12 +110,12 @@ struct OpenInstance {
 }
 
 impl PipelineJudge {
-    /// Whether the round can take another decision.
-    pub fn has_round_room(&self, bytes_max: usize) -> bool {
-        self.writes.bytes() + self.instances.changed_bytes() < bytes_max
+    /// About the bytes that the round writes so far.
+    pub fn round_bytes(&self) -> usize {
+        self.writes.bytes() + self.instances.changed_bytes()
     }
 
-    /// Whether another instance may run. `is_memory_short`: the engines of this process have used up theirs.
+    /// Whether another instance may run. `is_memory_short`: its instances have all the memory that it may keep.
     pub fn has_room(&self, is_memory_short: bool) -> bool {
         let running = self.documents.progress.counts.running;
         running < u64::from(self.documents.present().definition.max_running)
@@ -222,7 +222,7 @@ impl PipelineJudge {
     /// Notes the commit of a round, with the offset behind its marker in each partition.
     pub fn committed(&mut self, ends: impl IntoIterator<Item = (TargetPartition, i64)>) {
         self.writes.ends.extend(ends);
-        self.payloads.trim(self.instances.is_empty());
+        self.payloads.trim(if self.instances.is_empty() { 0 } else { PAYLOAD_CACHE_BYTES });
     }
 
     fn open(&self, key: InstanceId) -> Option<OpenInstance> {

@@ -5,7 +5,10 @@
 //! | this one | a caller's access to one pipeline: its documents and its topics |
 //! | `writer` | the takeover of the transactional id, and its transactions |
 //! | `reader` | committed records by offset |
+//! | `read_memory`, `decoding` | the memory of an engine's fetch; records within that memory |
 
+mod decoding;
+mod read_memory;
 mod reader;
 mod writer;
 
@@ -15,7 +18,8 @@ use ottla_model::NamespaceName;
 use ottla_service::owned::OwnedDocuments;
 use ottla_service::{Caller, ClientTopic, Service, ServiceErrorKind, TopicKey};
 
-pub(crate) use self::reader::{InputPosition, LogFetchError, LogReader};
+pub(crate) use self::read_memory::round_memory;
+pub(crate) use self::reader::{InputPosition, LogFetchError, LogReader, ReadReservation};
 pub(crate) use self::writer::{PipelineWriter, RoundFailure};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::TargetTopic;

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use ottla_control_api::PartitionBounds;
 use ottla_env::delay;
+use ottla_jobs::{JobMemoryAccount, JobReservation};
 use ottla_model::TopicId;
-use ottla_service::records::{Compression, RecordHeader, is_transient};
+use ottla_service::records::is_transient;
 use ottla_service::{
     BatchRead, ClientChannel, ClientTopic, IsolationLevel, ServiceErrorKind, TopicKey,
     WantedPartition,
 };
-use ottla_wire::decompress::Scratch;
-use ottla_wire::fetched::PlainBatch;
-use ottla_wire::fetched_batches::FetchedBatches;
 use tokio::time::Instant;
 
 use super::PipelineAccess;
+use super::decoding::{DecodedFetches, EncodedFetch, EncodedFetches};
+use super::read_memory::ReadMemory;
 use crate::error::{PipelineError, PipelineResult};
 use crate::limits::{
-    DECODED_BYTES, DECODED_IN_PLACE_BYTES, FETCH_BYTES, HEADERS_MAX, PARTITION_FETCH_BYTES,
-    PLAIN_BATCH_BYTES_MAX, READ_PAUSE, REQUEST_TIMEOUT,
+    DECODED_BATCH_BYTES_MAX, DECODED_BYTES, DECODED_IN_PLACE_BYTES, FETCH_BYTES,
+    PARTITION_FETCH_BYTES, READ_PAUSE, REQUEST_TIMEOUT,
 };
 use crate::messages::LogRecord;
 
@@ -36,6 +36,8 @@ pub(crate) struct InputPosition {
 #[derive(Debug)]
 pub(crate) struct LogFetch {
     pub records: Vec<LogRecord>,
+    /// The memory of those records.
+    pub bytes: usize,
     /// The offset of the next fetch.
     pub next: i64,
     pub bounds: PartitionBounds,
@@ -52,58 +54,131 @@ pub(crate) enum LogFetchError {
     },
 }
 
-/// The batches of one partition in a response.
-struct EncodedFetch {
-    offset: i64,
-    bounds: PartitionBounds,
-    batches: FetchedBatches,
+/// The memory of the records of a fetch, and of the writes that they will cause.
+pub(crate) struct ReadReservation {
+    pub reservation: JobReservation,
+    /// The part that the records have.
+    pub decoded_bytes: usize,
 }
 
 /// One sequence of fetches.
 pub(crate) struct LogReader<'a> {
     access: PipelineAccess<'a>,
     channel: ClientChannel,
+    /// `None` for an administrator, whose reads are bounded by their turns.
+    memory: Option<ReadMemory>,
+    /// The memory of the last fetch's records.
+    decoded_bytes: usize,
 }
 
 impl<'a> LogReader<'a> {
+    /// The reader of an administrator.
     pub fn new(access: PipelineAccess<'a>) -> Self {
-        Self { access, channel: access.service.open_channel(access.caller) }
+        let channel = access.service.open_channel(access.caller);
+        Self { access, channel, memory: None, decoded_bytes: 0 }
+    }
+
+    /// The reader of an engine. It holds the memory of each fetch until the next one, or until [`Self::take_memory`].
+    pub fn within(access: PipelineAccess<'a>, account: &JobMemoryAccount) -> Self {
+        Self { memory: Some(ReadMemory::new(account)), ..Self::new(access) }
+    }
+
+    /// The memory of the last fetch.
+    pub fn take_memory(&mut self) -> Option<ReadReservation> {
+        let reservation = self.memory.as_mut()?.reservation.take();
+        Some(ReadReservation {
+            reservation,
+            decoded_bytes: std::mem::take(&mut self.decoded_bytes),
+        })
     }
 
     /// Reads partitions, which share the bytes in this order. It waits until one has records.
+    ///
+    /// `is_behind`: one of them is known to have records, so their memory is reserved first.
     pub async fn fetch(
         &mut self,
         positions: &[InputPosition],
         max_wait: Duration,
+        is_behind: bool,
     ) -> Vec<Result<LogFetch, LogFetchError>> {
+        drop(self.take_memory());
+        let mut expected = is_behind.then_some(FETCH_BYTES);
+        let (fetches, pause) = loop {
+            let (max_bytes, max_wait) = match (&mut self.memory, expected) {
+                (Some(memory), Some(bytes)) => (memory.reserve(bytes).await, Duration::ZERO),
+                (Some(memory), None) => (memory.unreserved_fetch_bytes(), max_wait),
+                (None, _) => (FETCH_BYTES, max_wait),
+            };
+            let (fetches, pause) = self.read_batches(positions, max_bytes, max_wait).await;
+            let memory = self.memory.as_mut().filter(|_| expected.is_none());
+            if memory.is_none_or(|memory| memory.try_reserve(fetches.bytes())) {
+                break (fetches, pause);
+            }
+            // The batches are read again after the wait. All engines of a node could be waiting with theirs.
+            expected = Some(fetches.bytes());
+        };
+        let decoded = self.decode(fetches).await;
+        self.decoded_bytes = decoded.bytes;
+        if !pause.is_zero() {
+            delay(pause.min(max_wait.max(READ_PAUSE))).await;
+        }
+        decoded.partitions
+    }
+
+    /// Returns the batches, and the pause that the caller's quotas ask for.
+    async fn read_batches(
+        &mut self,
+        positions: &[InputPosition],
+        max_bytes: usize,
+        max_wait: Duration,
+    ) -> (EncodedFetches, Duration) {
         let PipelineAccess { service, caller, .. } = self.access;
         let read = BatchRead {
             partitions: positions.iter().map(wanted_partition).collect(),
             max_wait,
-            max_bytes: FETCH_BYTES,
+            max_bytes,
             isolation: IsolationLevel::ReadCommitted,
         };
         let Ok(result) = service.read_batches(caller, &mut self.channel, read).await else {
-            return positions
-                .iter()
-                .map(|_| Err(LogFetchError::Refused(ServiceErrorKind::TimedOut)))
-                .collect();
+            let refused = positions.iter().map(|_| Err(ServiceErrorKind::TimedOut));
+            return (EncodedFetches(refused.collect()), Duration::ZERO);
         };
-        if !result.pause.is_zero() {
-            delay(result.pause.min(max_wait.max(READ_PAUSE))).await;
-        }
-        let mut fetched = Vec::new();
-        for (position, read) in positions.iter().zip(result.partitions) {
-            fetched.push(read.map_err(LogFetchError::Refused).map(|read| EncodedFetch {
+        let fetches = positions.iter().zip(result.partitions).map(|(position, read)| {
+            read.map(|read| EncodedFetch {
                 offset: position.offset,
                 bounds: read.bounds,
                 batches: read.records.joined(),
-            }));
-        }
-        let bytes: usize = fetched.iter().flatten().map(|fetch| fetch.batches.bytes.len()).sum();
-        match bytes > DECODED_IN_PLACE_BYTES || fetched.iter().flatten().any(is_compressed) {
-            true => service.work_for(caller, move || decode_all(fetched)).await,
-            false => decode_all(fetched),
+            })
+        });
+        (EncodedFetches(fetches.collect()), result.pause)
+    }
+
+    async fn decode(&mut self, mut fetches: EncodedFetches) -> DecodedFetches {
+        let PipelineAccess { service, caller, .. } = self.access;
+        let bytes = fetches.bytes();
+        let is_light = bytes <= DECODED_IN_PLACE_BYTES && !fetches.is_compressed();
+        loop {
+            // The memory goes with the work, which runs to its end although the engine is cancelled.
+            let mut memory = self.memory.take();
+            let work = move || {
+                let decoded = match &mut memory {
+                    Some(memory) => memory.decode(&fetches),
+                    None => fetches.decode(DECODED_BYTES + DECODED_BATCH_BYTES_MAX),
+                };
+                (memory, decoded.ok_or(fetches))
+            };
+            let (memory, decoded) =
+                if is_light { work() } else { service.work_for(caller, work).await };
+            self.memory = memory;
+            match decoded {
+                Ok(decoded) => return decoded,
+                Err(undecoded) => fetches = undecoded,
+            }
+            self.memory
+                .as_mut()
+                .expect("an administrator has room for every batch")
+                .enlarge(bytes)
+                .await;
         }
     }
 
@@ -119,7 +194,7 @@ impl<'a> LogReader<'a> {
             || format!("read the topic {}, partition {partition}, at offset {offset}", topic.name);
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
-            match self.fetch(&[position], READ_PAUSE).await.remove(0) {
+            match self.fetch(&[position], READ_PAUSE, true).await.remove(0) {
                 Ok(fetch) if fetch.next > offset => return Ok(fetch),
                 Ok(_) => {}
                 Err(LogFetchError::Refused(kind)) if is_transient(kind) => {}
@@ -130,6 +205,7 @@ impl<'a> LogReader<'a> {
                     return Err(PipelineError::conflict(format!("cannot {}: {reason}", action())));
                 }
             }
+            drop(self.take_memory());
             delay(READ_PAUSE).await;
         }
         Err(PipelineError::during(&action(), ServiceErrorKind::TimedOut))
@@ -163,78 +239,4 @@ fn wanted_partition(position: &InputPosition) -> (TopicKey<'static>, WantedParti
         TopicKey::Id(topic),
         WantedPartition { index: partition, offset, max_bytes: PARTITION_FETCH_BYTES },
     )
-}
-
-fn is_compressed(fetch: &EncodedFetch) -> bool {
-    let mut batches = fetch.batches.iter().map_while(Result::ok);
-    batches.any(|batch| !matches!(batch.header.compression(), Ok(Compression::None)))
-}
-
-fn decode_all(
-    fetched: Vec<Result<EncodedFetch, LogFetchError>>,
-) -> Vec<Result<LogFetch, LogFetchError>> {
-    let mut decoder = BatchDecoding::default();
-    fetched.into_iter().map(|fetch| decoder.decode(&fetch?)).collect()
-}
-
-/// The memory of the records of one fetch so far.
-#[derive(Default)]
-struct BatchDecoding {
-    scratch: Scratch,
-    bytes: usize,
-}
-
-impl BatchDecoding {
-    fn decode(&mut self, fetch: &EncodedFetch) -> Result<LogFetch, LogFetchError> {
-        let mut decoded =
-            LogFetch { records: Vec::new(), next: fetch.offset, bounds: fetch.bounds };
-        for batch in fetch.batches.iter() {
-            let batch = batch.map_err(|_| LogFetchError::Refused(ServiceErrorKind::Corrupt))?;
-            if self.bytes >= DECODED_BYTES {
-                break;
-            }
-            let end = batch.end();
-            if batch.is_visible() {
-                match self.records(batch.bytes, decoded.next) {
-                    Ok(records) => decoded.records.extend(records),
-                    // The next fetch begins with this batch.
-                    Err(_) if decoded.next > fetch.offset => break,
-                    Err(reason) => return Err(LogFetchError::Unreadable { end, reason }),
-                }
-            }
-            decoded.next = decoded.next.max(end);
-        }
-        Ok(decoded)
-    }
-
-    /// The records of a batch from an offset on.
-    fn records(&mut self, batch: &[u8], from: i64) -> Result<Vec<LogRecord>, String> {
-        let plain = PlainBatch::within(batch, PLAIN_BATCH_BYTES_MAX, &mut self.scratch);
-        let plain = plain.map_err(|error| error.to_string())?;
-        let share = |part: &[u8]| plain.share(part);
-        let mut bytes = 0;
-        let mut records = Vec::new();
-        for record in plain.records_within(HEADERS_MAX) {
-            let record = record.ok_or("a record is malformed")?;
-            bytes += size_of::<LogRecord>() + record.headers.len() * size_of::<RecordHeader>();
-            if bytes > PLAIN_BATCH_BYTES_MAX {
-                return Err("the batch has too many records or headers".to_owned());
-            }
-            if record.offset >= from {
-                records.push(LogRecord {
-                    offset: record.offset,
-                    timestamp: record.timestamp,
-                    key: record.key.map(share),
-                    value: record.value.map(share),
-                    headers: record
-                        .headers
-                        .iter()
-                        .map(|(name, value)| (share(name), value.map(share)))
-                        .collect(),
-                });
-            }
-        }
-        self.bytes += bytes + plain.plain_bytes();
-        Ok(records)
-    }
 }

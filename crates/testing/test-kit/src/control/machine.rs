@@ -17,6 +17,7 @@ use super::watch::Watcher;
 pub(super) struct Machine {
     pub state: State,
     pub merges: MergeScheduler,
+    pub job_hosts: ottla_control_api::JobHostRoster,
     /// The time of the next commands.
     pub time: TimestampMs,
     /// The last stable offsets of planted partitions. The state has no field for them.
@@ -32,6 +33,7 @@ impl Machine {
         Self {
             state: State::new(ClusterId(1)),
             merges: MergeScheduler::default(),
+            job_hosts: Default::default(),
             time: APPEND_TIME,
             last_stable: BTreeMap::new(),
             watchers: BTreeMap::new(),

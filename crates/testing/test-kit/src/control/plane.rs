@@ -49,6 +49,12 @@ impl ControlPlane for MemoryControl {
                 machine.merges.assign(&machine.state, request, (&Default::default(), machine.time));
             return Ok(QueryResult::MergeAssignment(assigned));
         }
+        if let Query::ReportJobHost(report) = query {
+            let available = machine.state.available_authors();
+            let hosts = machine.job_hosts.report(report, &available, tokio::time::Instant::now());
+            let holders = machine.state.job_holders();
+            return Ok(QueryResult::JobHosts(ottla_control_api::JobHosts { hosts, holders }));
+        }
         match machine.state.answer(&query) {
             Some(result) => Ok(machine.with_last_stable(&query, result)),
             None => answer_as_leader(&machine.state, &query),
