@@ -108,6 +108,12 @@ impl ControlPlane for LocalControlPlane {
                 QueryResult::Applied(self.term()?.gate.archived_up_to(wanted))
             }
             Query::AssignMerge(request) => self.assign_merge(request).await?,
+            Query::StorageCharges(wanted) => {
+                let state = self.current_state().await?;
+                QueryResult::StorageCharges(
+                    self.term()?.namespaces.charges.of(state, wanted).await?,
+                )
+            }
             Query::MergeOverview => {
                 let state = self.current_state().await?;
                 QueryResult::MergeOverview(self.term()?.merges.lock().await.overview(&state))

@@ -66,6 +66,7 @@ mod session_status;
 mod sessions;
 mod share;
 mod storage;
+mod storage_charges;
 pub mod stray_names;
 mod survey;
 mod sweep;
@@ -120,6 +121,9 @@ pub use share::{
     ShareNumber, ShareProgress,
 };
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
+pub use storage_charges::{
+    ChargedHold, ChargesByNamespace, RecordHolder, ShownNames, StorageCharges,
+};
 pub use survey::{
     ObjectTotals, SURVEY_PAGE, SurveyedGroup, SurveyedObjects, SurveyedOffset, SurveyedTopic,
     Surveys,
@@ -129,8 +133,8 @@ pub use sweep::{
     REFERENCE_LIFE_MAX, SweepControl, SweepMark,
 };
 pub use tables::{
-    ERROR_TABLE_SUFFIX, TABLE_JOB_KIND, TABLE_NAMESPACE, TableLane, TableRecord, TableStatus,
-    table_lag,
+    DeletedTopicLoss, ERROR_TABLE_SUFFIX, TABLE_JOB_KIND, TABLE_NAMESPACE, TableLane, TableRecord,
+    TableStatus, table_lag,
 };
 pub use topics::{ConfigsRefusal, TopicCommands};
 pub use transactions::{

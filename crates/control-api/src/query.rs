@@ -356,6 +356,9 @@ queries! {
     /// The use of all namespaces; empty in a cluster without any.
     68 NamespaceUsage as namespace_usage -> NamespaceUsage;
 
+    /// The tables and holds that count towards the `stored.bytes` of these namespaces, or of all.
+    74 StorageCharges(namespaces: Option<Vec<Arc<str>>>) as storage_charges -> StorageCharges;
+
     /// [`ExtentQueries::locate_extents`](crate::ExtentQueries::locate_extents).
     69 LocateExtents(locate: LocateExtents) as locate_extents -> ExtentPages;
 
@@ -489,6 +492,8 @@ wire_replies! {
     57 NamespaceGrants(grants: NamespaceGrants);
     /// To [`Query::NamespaceUsage`].
     58 NamespaceUsage(usage: NamespaceUsage);
+    /// To [`Query::StorageCharges`].
+    74 StorageCharges(charges: crate::ChargesByNamespace);
     /// To [`Query::LocateExtents`].
     59 ExtentPages(pages: ExtentPages);
     /// To [`Query::ReportJobHost`].

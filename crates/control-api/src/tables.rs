@@ -89,16 +89,20 @@ pub struct TableStatus {
     pub files: u64,
     /// Their size.
     pub bytes: u64,
-    /// The rows of its error table; `None` while it has none.
+    /// All rows that its error table has ever got, also the expired ones; `None` while it has no error table.
     pub error_rows: Option<u64>,
-    /// The offsets that the topic has deleted before they became rows.
+    /// All offsets that retention, key compaction or a deletion has removed before they became rows.
     pub missed_records: u64,
     /// The wall-clock time of its last commit; `None` before the first.
     pub committed_at: Option<TimestampMs>,
     /// The configs that it cannot follow.
     pub problems: Vec<String>,
-    /// The reason why its last commit has failed.
+    /// The reason why it gets no rows: its last commit has failed, or its owner lacks a right.
     pub failure: Option<String>,
+    /// The size of all its files, with those of old snapshots and of the error table. 0 if Ottla 0.4.0 has written it.
+    pub folder_bytes: u64,
+    /// The part of `missed_records` that deletions of its topics have caused.
+    pub deleted_topic: Option<DeletedTopicLoss>,
 }
 
 wire_struct!(TableStatus {
@@ -109,8 +113,32 @@ wire_struct!(TableStatus {
     missed_records,
     committed_at,
     problems,
-    failure
+    failure;
+    folder_bytes: 0,
+    deleted_topic: None
 });
+
+/// The offsets that a table lacked when its topics were deleted. The broker that deletes a topic stores them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeletedTopicLoss {
+    /// The last deleted topic.
+    pub topic: TopicId,
+    /// The sum of its last stable offsets.
+    pub end: u64,
+    /// The offsets that the table lacked. Its writer lowers the number if a commit was in flight.
+    pub missed: u64,
+    /// The same for all earlier topics of that name.
+    pub missed_earlier: u64,
+}
+
+wire_struct!(DeletedTopicLoss { topic, end, missed, missed_earlier });
+
+impl DeletedTopicLoss {
+    /// The missed offsets of all deleted topics.
+    pub fn total(self) -> u64 {
+        self.missed.saturating_add(self.missed_earlier)
+    }
+}
 
 impl TableRecord {
     const VERSION: u8 = 1;
@@ -130,6 +158,11 @@ impl TableRecord {
         NamespaceName::split(self.name.as_str()).0
     }
 
+    /// The bytes that it adds to the `stored.bytes` of its namespace.
+    pub fn stored_bytes(&self) -> u64 {
+        self.status.folder_bytes.max(self.status.bytes)
+    }
+
     /// The key of its document.
     pub fn key(&self) -> Arc<str> {
         let key = Self::key_of(self.name.as_str());
@@ -140,12 +173,20 @@ impl TableRecord {
     pub fn encode(&self) -> Bytes {
         let mut bytes = vec![Self::VERSION];
         self.put(&mut bytes);
+        // Ottla 0.4.0 ignores the bytes behind its last field.
+        (self.status.folder_bytes, self.status.deleted_topic).put(&mut bytes);
         bytes.into()
     }
 
     /// Reads a document. `None`: a later release has written it.
     pub fn decode(value: &[u8]) -> Option<Self> {
-        Self::read(&mut ByteReader::new(value.strip_prefix(&[Self::VERSION])?), "table").ok()
+        let reader = &mut ByteReader::new(value.strip_prefix(&[Self::VERSION])?);
+        let mut record = Self::read(reader, "table").ok()?;
+        if reader.remaining() > 0 {
+            record.status.folder_bytes = u64::read(reader, "folder_bytes").ok()?;
+            record.status.deleted_topic = Option::read(reader, "deleted_topic").ok()?;
+        }
+        Some(record)
     }
 }
 
@@ -186,6 +227,19 @@ mod tests {
         record.dropped_at = Some(TimestampMs(5));
         assert_ne!(record.key(), TableRecord::key_of("orders"));
         assert!(TableLane::of("orders").documents().contains(&record.key()));
+        assert_eq!(TableRecord::decode(&record.encode()), Some(record));
+    }
+
+    #[test]
+    fn a_document_begins_with_the_bytes_of_the_last_release_and_those_alone_are_read() {
+        let released =
+            b"\x01\x01t\x07\x01l\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x02\x01\x09\0\0\0\0\0";
+        let mut record = TableRecord::decode(released).unwrap();
+        assert_eq!((record.status.rows, record.stored_bytes()), (2, 9));
+        record.status.folder_bytes = 30;
+        record.status.deleted_topic =
+            Some(DeletedTopicLoss { topic: TopicId(1), end: 9, missed: 4, missed_earlier: 1 });
+        assert!(record.encode().starts_with(released));
         assert_eq!(TableRecord::decode(&record.encode()), Some(record));
     }
 }

@@ -57,6 +57,7 @@ mod documents;
 mod extent_pages;
 mod fullness;
 pub mod grace;
+pub mod hold_floors;
 mod holds;
 mod inline;
 pub mod invariants;

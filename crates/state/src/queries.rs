@@ -42,6 +42,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::CutOffsets(_)
             | Query::MirrorPositions(_)
             | Query::TableLanes
+            | Query::StorageCharges(_)
             | Query::ShareProgress(..)
     )
 }
@@ -151,6 +152,7 @@ impl State {
                 QueryResult::CutOffsets(self.offsets_at_once(topics.as_deref()))
             }
             Query::TableLanes => QueryResult::TableLanes(self.table_lanes()),
+            Query::StorageCharges(_) => QueryResult::StorageCharges(self.storage_charges()),
             Query::Jobs => QueryResult::Jobs(self.job_summaries()),
             Query::Job(job) => QueryResult::Job(self.job_status(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join3, join5};
+use futures_util::future::{join3, join4, join5};
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
@@ -23,6 +23,7 @@ use super::applied_times::AppliedTimes;
 use super::gone_brokers::GoneBrokers;
 use super::sessions::Sessions;
 use super::state_pressure::StatePressure;
+use super::storage_charges::limit_holds;
 use crate::controller::proposer::{Proposer, TermEnd};
 use crate::controller::replicated_clock::ReplicatedClock;
 use crate::limits::{
@@ -65,10 +66,11 @@ impl Housekeeper {
             self.expire(|time| self.timed_out_transactions(time)),
             self.expire(|time| self.expired_transactional_ids(time)),
         );
+        let floors = limit_holds(&self.machine, &self.proposer);
         tokio::select! {
             biased;
             _ = ended.wait_for(Option::is_some) => {}
-            _ = join3(work, timeouts, self.mark_arrivals()) => {}
+            _ = join4(work, timeouts, self.mark_arrivals(), floors) => {}
         }
         self.pressure.end();
     }

@@ -26,4 +26,5 @@ pub(super) mod sessions;
 pub(super) mod spare_id_clients;
 pub(super) mod start_commands;
 pub(super) mod state_pressure;
+mod storage_charges;
 pub(super) mod time_witnesses;

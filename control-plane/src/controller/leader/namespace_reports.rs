@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::namespace_bounds::NamespaceBounds;
+use super::storage_charges::RecentCharges;
 use crate::limits::{NAMESPACE_REPORT_LIFE, STORED_BYTES_AGE_MAX};
 use crate::state::State;
 
@@ -25,6 +26,7 @@ use crate::state::State;
 pub(crate) struct NamespaceAccounting {
     pub bounds: Arc<NamespaceBounds>,
     reports: Mutex<LatestReports>,
+    pub charges: RecentCharges,
 }
 
 /// The last report of each broker.
@@ -50,7 +52,11 @@ struct RateDemands {
 
 impl NamespaceAccounting {
     pub fn new(bounds: NamespaceBounds) -> Self {
-        Self { bounds: Arc::new(bounds), reports: Mutex::default() }
+        Self {
+            bounds: Arc::new(bounds),
+            reports: Mutex::default(),
+            charges: RecentCharges::default(),
+        }
     }
 
     /// Answers the report of a broker.

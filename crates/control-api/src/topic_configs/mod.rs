@@ -10,6 +10,7 @@
 mod defaults;
 mod growth;
 mod iceberg;
+mod owners;
 mod schema_validation;
 mod settings;
 mod storage_class;
@@ -25,6 +26,7 @@ pub use growth::{
 pub use iceberg::{
     TABLE_LAG, TABLE_MODE, TABLE_PARTITIONING, TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode,
 };
+pub use owners::{OwnerAuthorization, TOPIC_OWNERS_FROM, TableStart, TopicWork, TopicWorkOwner};
 pub use schema_validation::SchemaValidation;
 pub use settings::{CompactionSettings, Retention, TimestampWindow, TopicCodec, TopicSettings};
 pub use storage_class::{STORAGE_CLASS, STORAGE_CLASS_AFTER, StoragePolicy};

@@ -268,6 +268,8 @@ impl Observer {
         let topics = view.topics.iter().map(Arc::as_ref);
         seen.namespaces =
             ObservedNamespaces::of(&seen, topics, usage, &previous.namespaces, options.topics_max);
+        seen.namespaces
+            .add_charges(namespaces::survey_charges(control).await?, seen.has_local_store());
         seen.history = extended(&previous.history, seen.history_point());
         seen.findings = checks::all(&seen, options);
         facts.observed.clone_from(&seen.findings);

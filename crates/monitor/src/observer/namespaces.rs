@@ -1,6 +1,7 @@
 //! The use and the cost of each namespace, and of each tag of its topics.
 //!
-//! Traffic counts for the namespace of its topic, also when another one reads that through an alias.
+//! Traffic counts for the namespace of its topic, also when another one reads that through an alias. Stored bytes follow
+//! `stored.bytes`: they include a namespace's tables, and records that only a hold keeps count for the holder's namespace.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,14 +11,18 @@ use ottla_control_api::namespace_limits::{
 };
 use ottla_control_api::topic_configs::tags;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{NamespaceName, TopicId};
+use ottla_control_api::{
+    CallError, CallErrorKind, ChargesByNamespace, ControlPlane, StorageCharges, TypedCalls as _,
+    queries,
+};
+use ottla_model::{NamespaceName, TopicId, printable};
 use ottla_telemetry::metrics::ClusterMetrics;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Observation;
 use crate::limits::{TAG_LABEL_BYTES_MAX, TAG_SERIES_SHARE};
-use crate::prices::RecordUse;
+use crate::prices::{self, RecordUse};
 
 /// A namespace at the last observation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +32,7 @@ pub struct NamespaceFigures {
     pub name: String,
     /// Its use, by the name of each limit. An unused one is missing.
     pub usage: BTreeMap<String, u64>,
-    /// All its topics.
+    /// All its topics. The stored bytes and their cost include its tables and its holds on the topics of others.
     #[serde(flatten)]
     pub records: RecordFigures,
     /// The tags of its topics, as far as they have metrics.
@@ -93,6 +98,17 @@ pub(super) struct ObservedNamespace {
     pub figures: NamespaceFigures,
     /// With its rates.
     pub standing: NamespaceStanding,
+    pub charges: StorageCharges,
+}
+
+/// The tables and holds of all namespaces. A leader of an earlier release has none.
+pub(super) async fn survey_charges(
+    control: &dyn ControlPlane,
+) -> Result<ChargesByNamespace, CallError> {
+    match control.ask(queries::storage_charges(None)).await {
+        Err(error) if error.kind() == CallErrorKind::Internal => Ok(ChargesByNamespace::new()),
+        answer => answer,
+    }
 }
 
 #[derive(Debug, Default)]
@@ -149,6 +165,28 @@ impl ObservedNamespaces {
         observed
     }
 
+    /// Adds the tables of each namespace, and moves held records to the namespaces of their holders.
+    pub fn add_charges(&mut self, all: ChargesByNamespace, has_local_store: bool) {
+        for (name, charges) in all {
+            let namespace = self.entry(&name);
+            let records = &mut namespace.figures.records;
+            let added = charges.table_bytes.saturating_add(charges.held_elsewhere_bytes);
+            let removed = charges.held_by_others_bytes.min(records.stored_bytes);
+            records.stored_bytes = (records.stored_bytes - removed).saturating_add(added);
+            if !has_local_store {
+                let change = prices::of_storage(added) - prices::of_storage(removed);
+                records.dollars_per_month = (records.dollars_per_month + change).max(0.0);
+            }
+            namespace.charges = charges;
+        }
+    }
+
+    /// The files of all tables. It is 0 while [`Self::of`] divides the cost of the other objects among topics.
+    pub fn table_bytes(&self) -> u64 {
+        let bytes = self.by_name.values().map(|namespace| namespace.charges.table_bytes);
+        bytes.fold(0, u64::saturating_add)
+    }
+
     fn entry(&mut self, name: &str) -> &mut ObservedNamespace {
         let namespace = self.by_name.entry(name.to_owned()).or_default();
         name.clone_into(&mut namespace.figures.name);
@@ -200,7 +238,7 @@ impl ObservedNamespaces {
         ranked.sort_by_key(|namespace| Reverse(namespace.figures.records.stored_bytes));
         metrics.own.omitted.with(["namespace"]).set(ranked.len().saturating_sub(max) as i64);
         metrics.own.omitted.with(["tag"]).set(self.omitted_tags as i64);
-        for ObservedNamespace { figures, standing } in ranked.iter().take(max) {
+        for ObservedNamespace { figures, standing, .. } in ranked.iter().take(max) {
             let name = figures.name.as_str();
             series.stored_bytes.with([name]).set(figures.records.stored_bytes.cast_signed());
             series.produced_bytes.with([name]).add(figures.records.produced_bytes);
@@ -228,6 +266,18 @@ impl ObservedNamespaces {
 }
 
 impl ObservedNamespace {
+    /// Its tables and its largest holds, for an operator. A name of another namespace is `NAMESPACE/NAME`.
+    pub fn storage_causes(&self) -> Vec<String> {
+        let shown = |_, stored: &str| {
+            let (namespace, name) = NamespaceName::split(stored);
+            Some(printable(&match namespace.as_str() == self.figures.name {
+                true => name.to_owned(),
+                false => format!("{namespace}/{name}"),
+            }))
+        };
+        self.charges.describe(&shown)
+    }
+
     fn tag(&self, tag: TagKey<'_>) -> Option<&RecordFigures> {
         let tags = &self.figures.tags;
         let found = tags.binary_search_by_key(&(tag.key, tag.value), |known| {
@@ -344,6 +394,20 @@ mod tests {
             assert!(text.lines().any(|rendered| rendered == line), "{line} in {text}");
         }
         assert!(!text.lines().any(|line| line.starts_with("forged")), "{text}");
+    }
+
+    #[test]
+    fn tables_count_for_their_namespace_and_held_records_for_their_holder() {
+        let topics = [("~ottla~red~a", "ads", 300)];
+        let mut observed = observe(&topics, &ObservedNamespaces::default(), 100);
+        let red =
+            StorageCharges { table_bytes: 50, held_by_others_bytes: 200, ..Default::default() };
+        let blue = StorageCharges { held_elsewhere_bytes: 200, ..Default::default() };
+        observed.add_charges([("red".into(), red), ("blue".into(), blue)].into(), false);
+        let text = rendered(&observed);
+        assert!(text.contains(r#"ottla_namespace_size_bytes{namespace="red"} 150"#), "{text}");
+        assert!(text.contains(r#"ottla_namespace_size_bytes{namespace="blue"} 200"#), "{text}");
+        assert!(observed.by_name["blue"].figures.records.dollars_per_month > 0.0);
     }
 
     #[test]

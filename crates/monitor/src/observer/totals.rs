@@ -95,7 +95,13 @@ impl Observation {
         let classes = (0..=u8::MAX).map(StorageClass::of_level);
         let live = classes.zip(&self.objects.levels);
         let costs = live.map(|(class, totals)| prices::of_storage_in(class, totals.bytes));
-        costs.sum::<f64>() + prices::of_storage(self.objects.condemned.bytes)
+        let others = self.objects.condemned.bytes.saturating_add(self.namespaces.table_bytes());
+        costs.sum::<f64>() + prices::of_storage(others)
+    }
+
+    /// Whether the object store is a directory, which costs nothing.
+    pub(super) fn has_local_store(&self) -> bool {
+        self.activities.values().any(|activity| activity.has_local_store)
     }
 
     pub(super) fn storage(&self) -> StorageFigures {
@@ -121,7 +127,7 @@ impl Observation {
             ("storage", self.storage_cost()),
             ("cross-zone", of_clients + self.inline_cost(self.total("route.inline"))),
         ];
-        let has_local_store = self.activities.values().any(|activity| activity.has_local_store);
+        let has_local_store = self.has_local_store();
         StorageFigures {
             has_local_store,
             backlog_bytes: levels[0].live_bytes,

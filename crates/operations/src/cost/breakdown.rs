@@ -1,21 +1,22 @@
 //! The cost of a month, divided among namespaces or the values of a tag.
 //!
-//! A topic's storage is its own. All topics share the objects that brokers write, so every other item is divided by the
+//! A topic's storage is its own, with that of its table. Among namespaces, the holder pays for the records that only its hold
+//! keeps. All topics share the objects that brokers write, so every other item is divided by the
 //! bytes that cause it: see [`RecordUse::part_of`].
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use ottla_control_api::CallError;
 use ottla_control_api::topic_configs::{check_tag_key, tag_value};
 use ottla_control_api::view::{TopicInfo, WatchEvent};
 use ottla_control_api::watch::WatchStart;
+use ottla_control_api::{CallError, CallErrorKind, ChargesByNamespace, TypedCalls as _, queries};
 use ottla_model::NamespaceName;
 use ottla_monitor::observer::{NamespaceFigures, RecordFigures};
 use ottla_monitor::prices::{GIB, RecordUse};
 use serde::Serialize;
 
-use super::{CostLine, TOPIC_CAUSE};
+use super::{CostLine, TABLE_CAUSE, TOPIC_CAUSE};
 use crate::access::ControlAccess;
 use crate::error::OperationError;
 
@@ -47,7 +48,7 @@ impl FromStr for CostGrouping {
 pub struct OwnerCost {
     /// The namespace or the value. `None` has the topics without the tag, and the items that no topic causes.
     pub name: Option<String>,
-    /// The bytes of its records in objects.
+    /// The bytes of its records in objects, and of its tables.
     pub stored_bytes: u64,
     /// The cost of its storage.
     pub storage_cost: f64,
@@ -74,7 +75,50 @@ pub async fn breakdown(
     };
     let owners =
         view.topics.iter().filter_map(|topic| Some((topic.name.as_str(), by.owner_of(topic)?)));
-    Ok(divide(lines, &owners.collect(), by.traffic(observed)))
+    let mut owners: BTreeMap<&str, String> = owners.collect();
+    if *by != CostGrouping::Namespace {
+        return Ok(divide(lines, &owners, by.traffic(observed)));
+    }
+    // A table outlives its topic.
+    let tables = lines.iter().filter_map(|line| line.cause.strip_prefix(TABLE_CAUSE));
+    owners.extend(tables.map(|name| (name, NamespaceName::of_stored(name).to_string())));
+    let mut costs = divide(lines, &owners, by.traffic(observed));
+    match access.control.ask(queries::storage_charges(None)).await {
+        Ok(charges) => move_held_records(&mut costs, &charges),
+        // A leader of an earlier release charges no holders.
+        Err(error) if error.kind() == CallErrorKind::Internal => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(costs)
+}
+
+/// Moves the records that only a hold keeps to the namespace of the holder, at the average price of their topics' namespaces.
+fn move_held_records(costs: &mut Vec<OwnerCost>, charges: &ChargesByNamespace) {
+    let mut moved = OwnerCost::default();
+    for owner in costs.iter_mut() {
+        let own = owner.name.as_deref().and_then(|name| charges.get(name));
+        let bytes = own.map_or(0, |own| own.held_by_others_bytes).min(owner.stored_bytes);
+        let cost = owner.storage_cost * bytes as f64 / owner.stored_bytes.max(1) as f64;
+        owner.stored_bytes -= bytes;
+        owner.storage_cost -= cost;
+        owner.cost -= cost;
+        moved.stored_bytes += bytes;
+        moved.storage_cost += cost;
+    }
+    let held: u64 = charges.values().map(|own| own.held_elsewhere_bytes).sum();
+    for (name, own) in charges.iter().filter(|(_, own)| own.held_elsewhere_bytes > 0) {
+        let name = Some(name.to_string());
+        let at = costs.iter().position(|owner| owner.name == name).unwrap_or_else(|| {
+            costs.push(OwnerCost { name, ..OwnerCost::default() });
+            costs.len() - 1
+        });
+        let share = own.held_elsewhere_bytes as f64 / held as f64;
+        let holder = &mut costs[at];
+        holder.stored_bytes += (moved.stored_bytes as f64 * share).round() as u64;
+        holder.storage_cost += moved.storage_cost * share;
+        holder.cost += moved.storage_cost * share;
+    }
+    costs.sort_by(|a, b| b.cost.total_cmp(&a.cost));
 }
 
 /// The use of each owner; `None` has the rest.
@@ -118,7 +162,8 @@ fn divide(
     let mut costs: BTreeMap<Option<String>, OwnerCost> = BTreeMap::new();
     let mut shared = Vec::new();
     for line in lines {
-        let Some(topic) = line.cause.strip_prefix(TOPIC_CAUSE) else {
+        let of_table = || line.cause.strip_prefix(TABLE_CAUSE);
+        let Some(topic) = line.cause.strip_prefix(TOPIC_CAUSE).or_else(of_table) else {
             shared.push(line);
             continue;
         };
@@ -181,6 +226,24 @@ mod tests {
             costs.iter().map(|row| (row.name.as_deref(), row.storage_cost, row.traffic_cost));
         assert_eq!(rows.collect::<Vec<_>>(), [(None, 2.0, 1_075.0), (Some("ads"), 6.0, 25.0)]);
         assert_eq!(costs[1].stored_bytes, 3 << 30);
+    }
+
+    #[test]
+    fn a_namespace_pays_for_its_tables_and_for_its_holds_on_the_topics_of_others() {
+        use ottla_control_api::StorageCharges;
+        let line = |cause: &str, gib| CostLine {
+            item: "storage",
+            cause: cause.into(),
+            per_month: gib,
+            cost: gib,
+        };
+        let lines = [line("topic orders", 3.0), line("table orders", 1.0)];
+        let mut costs = divide(&lines, &[("orders", "red".to_owned())].into(), OwnerUses::new());
+        let red = StorageCharges { held_by_others_bytes: 1 << 30, ..Default::default() };
+        let blue = StorageCharges { held_elsewhere_bytes: 1 << 30, ..Default::default() };
+        move_held_records(&mut costs, &[("red".into(), red), ("blue".into(), blue)].into());
+        let rows = costs.iter().map(|row| (row.name.as_deref(), row.stored_bytes >> 30, row.cost));
+        assert_eq!(rows.collect::<Vec<_>>(), [(Some("red"), 3, 3.0), (Some("blue"), 1, 1.0)]);
     }
 
     #[test]

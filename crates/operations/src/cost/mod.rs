@@ -1,9 +1,10 @@
 //! `ottla cluster cost`: what a cluster pays to its cloud.
 //!
 //! Each node counts its own requests and bytes since its start. Their rates, extended to a month, are multiplied by
-//! prices. Stored bytes come from the control plane, by topic.
+//! prices. Stored bytes come from the control plane, by topic and by Iceberg table.
 
 mod breakdown;
+mod tables;
 
 pub use breakdown::{CostGrouping, OwnerCost, breakdown};
 
@@ -27,6 +28,8 @@ pub const CURRENCY: &str = "USD";
 const INLINE: &str = "inline records";
 /// The beginning of the cause of a topic's storage, before its stored name.
 const TOPIC_CAUSE: &str = "topic ";
+/// The same for the files of an Iceberg table.
+const TABLE_CAUSE: &str = "table ";
 const THOUSAND: f64 = 1_000.0;
 /// The items whose prices follow from the bucket's settings. Each node reports them.
 const SURCHARGES: [&str; 3] = ["replication", "storage-class", CROSS_REGION];
@@ -146,6 +149,7 @@ pub async fn estimate(
         inline.per_month *= zone_crossings(controllers, zones);
     }
     lines.extend(stored(access).await?);
+    lines.extend(tables::stored_tables(access).await?);
     let prices = prices_with(overrides);
     for line in &mut lines {
         line.cost = unit_price(line.item, &prices) * line.per_month;

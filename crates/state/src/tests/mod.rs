@@ -35,6 +35,7 @@ mod rewrite;
 mod security;
 mod sequences;
 mod share;
+mod stored_bytes;
 mod survey;
 mod sweep;
 mod time_step;

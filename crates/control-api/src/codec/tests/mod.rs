@@ -135,9 +135,29 @@ fn queries() -> Vec<Query> {
     .chain(cuts::queries())
     .chain(documents::queries())
     .chain([mirrors::queries(), namespace_limits::queries()].concat())
-    .chain([Query::TableLanes])
+    .chain([Query::TableLanes, Query::StorageCharges(Some(vec!["red".into()]))])
     .chain([inline::queries(), locating::queries().into()].concat())
     .collect::<Vec<_>>()
+}
+
+fn storage_charges() -> QueryResult {
+    use crate::RecordHolder::{Cut, Group, Table, TransactionalId, Unknown};
+    let topic = TopicName::new("orders").unwrap();
+    let hold = |holder| crate::ChargedHold {
+        holder,
+        topic: topic.clone(),
+        alias: TopicName::new("feed").ok(),
+        bytes: 9_000,
+    };
+    let holders = [Table, Group("g".into()), TransactionalId("t".into()), Cut("c".into()), Unknown];
+    let charges = crate::StorageCharges {
+        table_bytes: 1 << 40,
+        largest_table: Some(topic.clone()),
+        held_elsewhere_bytes: 5,
+        held_by_others_bytes: 7,
+        holds: holders.map(hold).into(),
+    };
+    QueryResult::StorageCharges([("red".into(), charges)].into())
 }
 
 fn object(id: u64) -> Arc<ObjectRef> {
@@ -318,6 +338,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(mirrors::results());
     results.extend(namespace_limits::results());
     results.push(QueryResult::TableLanes(5));
+    results.push(storage_charges());
     results.push(inline::result());
     results.push(locating::result());
     results

@@ -42,7 +42,12 @@ fn each(
         let lines = observed.standing.used.iter().filter_map(|(measure, used)| {
             let (limit, value) = passed(&namespace, &observed.standing, *measure, *used)?;
             let usage = format!("{} {}", used.amount, measure.name().replace('.', " "));
-            Some(format!("namespace {name} {verb} its limit {limit}={value}, with {usage}"))
+            let mut parts =
+                vec![format!("namespace {name} {verb} its limit {limit}={value}, with {usage}")];
+            if *measure == NamespaceMeasure::StoredBytes {
+                parts.extend(observed.storage_causes());
+            }
+            Some(parts.join("; "))
         });
         let lines: Vec<String> = lines.collect();
         let remedy = "ask its team to use less, or raise the limit with `ottla namespace alter`";
@@ -76,5 +81,26 @@ mod tests {
         let hard = "namespace red has reached its limit partitions=10, with 10 partitions";
         assert_eq!(messages(10, 0, &limits)[0], hard);
         assert!(messages(50_000, 25, &[])[0].contains("metadata.percent=25"));
+    }
+
+    #[test]
+    fn a_namespace_at_its_stored_bytes_is_reported_with_its_holder() {
+        use ottla_control_api::{ChargedHold, RecordHolder, StorageCharges};
+        let hold = ChargedHold {
+            holder: RecordHolder::Cut("~ottla~blue~backup".into()),
+            topic: ottla_model::TopicName::stored("~ottla~red~orders").unwrap(),
+            alias: None,
+            bytes: 10,
+        };
+        let mut seen = Observation::default();
+        let charges = StorageCharges { holds: vec![hold], ..StorageCharges::default() };
+        seen.namespaces.add_charges([("blue".into(), charges)].into(), false);
+        let standing = &mut seen.namespaces.by_name.get_mut("blue").unwrap().standing;
+        standing.limits = [("stored.bytes".to_owned(), "10".to_owned())].into();
+        let used = MeasuredUse { amount: 10, ..MeasuredUse::default() };
+        standing.used.insert(NamespaceMeasure::StoredBytes, used);
+        let message = at_hard_limits(&seen).remove(0).message;
+        assert!(message.contains("; the hold of cut backup keeps 10"), "{message}");
+        assert!(message.ends_with("of topic red/orders"), "{message}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_control_api::topic_configs::TopicWork;
 use ottla_format::command::{ConfigEntity, EntityKind};
 use ottla_format::event::{ClusterEvent, EventData};
 use ottla_model::NamespaceName;
@@ -21,6 +22,13 @@ fn shown_value(namespace: &NamespaceName, name: &str, value: &str) -> String {
         true => value.to_owned(),
         false => value.replace(namespace.prefix(), ""),
     }
+}
+
+/// The configs of a topic without those that only the cluster sees.
+pub(super) fn shown_configs(configs: &NamedValues) -> NamedValues {
+    let mut shown = configs.clone();
+    shown.retain(|name, _| !TopicWork::is_hidden_config(name));
+    shown
 }
 
 /// `{name: value}`

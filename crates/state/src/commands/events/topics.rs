@@ -5,7 +5,7 @@ use ottla_control_api::view::{Change, TopicInfo};
 use ottla_format::event::{ClusterEvent, EventData};
 use ottla_model::NamespaceName;
 
-use super::configs::{all_values, changed_values, config_changed};
+use super::configs::{all_values, changed_values, config_changed, shown_configs};
 use super::{EarlierTables, PendingEvents};
 use crate::State;
 
@@ -26,8 +26,10 @@ impl State {
                     Some(old) => altered(old, new, events),
                     None => {
                         let namespace = NamespaceName::of_stored(new.name.as_str());
-                        let data =
-                            identity(new).object("configs", &all_values(&namespace, &new.configs));
+                        let data = identity(new).object(
+                            "configs",
+                            &all_values(&namespace, &shown_configs(&new.configs)),
+                        );
                         push("topic.created", new, data, events);
                     }
                 },
@@ -49,9 +51,11 @@ fn altered(old: &TopicInfo, new: &TopicInfo, events: &mut PendingEvents) {
     if old.assignment != new.assignment {
         push("topic.reassigned", new, identity(new), events);
     }
-    if old.configs != new.configs {
+    let old_configs = shown_configs(&old.configs);
+    let new_configs = shown_configs(&new.configs);
+    if old_configs != new_configs {
         let (namespace, name) = NamespaceName::split(new.name.as_str());
-        let changes = changed_values(&namespace, &old.configs, &new.configs);
+        let changes = changed_values(&namespace, &old_configs, &new_configs);
         events.push(namespace, config_changed("topic", name, &changes));
     }
 }
