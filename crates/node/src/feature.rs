@@ -17,7 +17,7 @@ use ottla_monitor::ClusterReporter;
 use ottla_monitor::observer::ObservedFeature;
 use ottla_object_io::{S3Options, Store, StoreUrl};
 use ottla_registry::Registry;
-use ottla_service::Service;
+use ottla_service::{Service, WorkAuthority};
 use ottla_storage::merge::MergeParts;
 
 use crate::options_error::OptionsError;
@@ -96,6 +96,8 @@ impl NodeFeatures {
 pub struct JobSurroundings {
     /// The operations of the node's broker; `None` without that role.
     pub service: Option<Weak<Service>>,
+    /// The rights and quotas of the owners of work, also without that role.
+    pub authority: WorkAuthority,
     /// Whether the node has the role of a compactor.
     pub is_compactor: bool,
     /// The object store, and the other parts that write merged objects.

@@ -11,7 +11,7 @@ use ottla_env::{StoppableTask, compiled_once};
 use ottla_jobs::{JobHost, JobKind, JobMemory};
 use ottla_model::{BrokerProfile, JobId};
 use ottla_object_io::Store;
-use ottla_service::JobSession;
+use ottla_service::{BrokerSecurity, JobSession, WorkAuthority};
 use ottla_storage::merge::{MergeOptions, MergeParts, merge_job, move_job};
 use ottla_storage::sweep::{SweepOptions, SweepParts, sweep_job};
 
@@ -48,6 +48,7 @@ impl NodeJobs {
         context: &StartContext<'_>,
         rpc: &NodeRpc,
         broker: Option<&Broker>,
+        security: &BrokerSecurity,
         store: Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
     ) -> Result<Self, NodeStartError> {
@@ -77,6 +78,7 @@ impl NodeJobs {
         }
         let surroundings = JobSurroundings {
             service: broker.map(|broker| broker.weak_service()),
+            authority: work_authority(context, rpc, broker, security, &control, &mut tasks),
             is_compactor,
             merge,
             control: Arc::clone(&control),
@@ -117,6 +119,24 @@ impl NodeJobs {
             session.leave().await;
         }
     }
+}
+
+/// The authority of the node's broker. Without a broker, it starts the task that a separate authority needs.
+fn work_authority(
+    context: &StartContext<'_>,
+    rpc: &NodeRpc,
+    broker: Option<&Broker>,
+    security: &BrokerSecurity,
+    control: &Arc<dyn ControlPlane>,
+    tasks: &mut Vec<StoppableTask>,
+) -> WorkAuthority {
+    if let Some(broker) = broker {
+        return broker.service().work_authority();
+    }
+    let authority = WorkAuthority::without_broker(security.clone(), &context.metrics);
+    let sharing = authority.clone().share_namespace_rates(Arc::clone(control), rpc.local.id());
+    tasks.push(StoppableTask::cancelled_at_stop("the rates of namespaces", sharing));
+    authority
 }
 
 /// The parts that merges and sweeps work with.

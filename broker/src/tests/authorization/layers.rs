@@ -119,3 +119,38 @@ async fn a_new_topic_expires_the_rows_of_a_former_table_only_with_a_further_righ
     world.set(&[on_topic("*", Create), on_topic("*", AlterConfigs)]);
     assert_eq!(world.create_as(&caller(), expiring("orders")).await, Ok(()));
 }
+
+#[tokio::test]
+async fn partitions_grow_only_while_the_owner_of_the_policy_could_add_them() {
+    let world = GuardedWorld::start().await;
+    let configs = vec![
+        ("ottla.partitions.max", Some("8")),
+        ("ottla.partitions.target.records.per.second", Some("1")),
+    ];
+    world.set(&[on_topic("t", Create), on_topic("t", AlterConfigs)]);
+    world.create_as(&caller(), NewTopic { configs, ..new_topic("t") }).await.unwrap();
+    let growth = world.world.broker.service().growth();
+    let topic = growth.topics().remove(0);
+    let refused = growth.grow(&topic, 8).await.unwrap_err();
+    assert!(refused.message().contains("lacks ALTER on the topic"), "{refused}");
+    world.set(&[on_topic("t", Alter)]);
+    assert!(growth.grow(&topic, 8).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_link_creates_no_mirror_that_an_acl_denies_to_its_owner() {
+    let world = GuardedWorld::start().await;
+    let denial = ottla_model::AclBinding {
+        permission: ottla_model::AclPermission::Deny,
+        ..on_topic("secret", Create)
+    };
+    world.set(&[on_cluster(Alter), denial]);
+    let mirrors = world.world.broker.service().mirrors(&caller(), Alter).unwrap();
+    let create = async |name| {
+        let configs = [(ottla_control_api::MirrorConfigs::LINK.to_owned(), "east".to_owned())];
+        let name = ottla_model::TopicName::new(name).unwrap();
+        mirrors.create(name, 1, configs.into()).await.map_err(|error| error.kind)
+    };
+    assert_eq!(create("secret").await, Err(Kind::TopicDenied));
+    assert_eq!(create("orders").await, Ok(()));
+}

@@ -177,6 +177,8 @@ impl GrowingTopic {
         let total = needed.min(service.growth().partitions_max(&self.info));
         let obstacle = if service.growth().is_compacted(&self.info) {
             "log.cleanup.policy makes it compacted, so its keys must not move".to_owned()
+        } else if let Err(error) = service.growth().check_owner(&self.info) {
+            error.to_string()
         } else if total <= self.info.partitions {
             "its namespace or the cluster is at its limit of partitions: raise it, or delete topics"
                 .to_owned()

@@ -29,7 +29,7 @@ pub enum TablePhase {
     Starting,
     /// It follows its topic.
     Running,
-    /// Its commits fail.
+    /// Its commits fail, or its owner lacks a right.
     Failing,
     /// Its topic is deleted, or has the mode `none`. It keeps its rows.
     Stopped,
@@ -47,6 +47,9 @@ pub struct TableReport {
     pub state: TablePhase,
     /// The topic's `ottla.iceberg.mode`.
     pub mode: String,
+    /// The user whose rights and quotas it has. A stopped table has none, nor has one that Ottla 0.4.0 configured.
+    #[serde(default)]
+    pub owner: Option<String>,
     /// The URI of its folder.
     pub location: Option<String>,
     /// The URL of its catalog, if that is an external one.
@@ -60,11 +63,11 @@ pub struct TableReport {
     pub last_commit_ms: Option<i64>,
     /// The name of the table with the records that do not fit, once there is one.
     pub error_table: Option<String>,
-    /// The rows of that table.
+    /// All rows that the error table has got, also the expired ones.
     pub error_rows: u64,
     /// The offsets that the topic has deleted before they became rows.
     pub missed_records: u64,
-    /// The reason why its commits fail.
+    /// The reason why it gets no rows.
     pub error: Option<String>,
     /// The configs that it cannot follow.
     pub problems: Vec<String>,
@@ -79,6 +82,9 @@ pub struct TableSize {
     pub files: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// The bytes of all files, with old snapshots and the error table. They count towards the namespace's `stored.bytes`.
+    #[serde(default, rename = "storedBytes")]
+    pub stored_bytes: u64,
 }
 
 /// One table.
@@ -90,7 +96,7 @@ pub struct NamedTable {
 }
 
 impl From<DescribedTable> for TableReport {
-    fn from(DescribedTable { name, mode, record, lag_records }: DescribedTable) -> Self {
+    fn from(DescribedTable { name, mode, record, lag_records, owner }: DescribedTable) -> Self {
         let status = record.as_ref().map(|record| record.status.clone()).unwrap_or_default();
         let state = match (&record, mode) {
             _ if status.failure.is_some() => TablePhase::Failing,
@@ -102,13 +108,20 @@ impl From<DescribedTable> for TableReport {
             Some(external) => format!("{}.{name}", external.namespace()),
             None => format!("{TABLE_NAMESPACE}.{name}"),
         };
+        let stored_bytes = record.as_ref().map_or(0, |record| record.stored_bytes());
         Self {
             name,
+            owner: owner.map(|owner| owner.to_string()),
             state,
             mode: mode.map_or("none", |mode| mode.name()).to_owned(),
             location: record.as_ref().map(|record| record.location.clone()),
             catalog: record.and_then(|record| record.catalog),
-            size: TableSize { rows: status.rows, files: status.files, bytes: status.bytes },
+            size: TableSize {
+                rows: status.rows,
+                files: status.files,
+                bytes: status.bytes,
+                stored_bytes,
+            },
             lag_records,
             last_commit_ms: status.committed_at.map(|time| time.0),
             error_table: status.error_rows.map(|_| format!("{identifier}{ERROR_TABLE_SUFFIX}")),

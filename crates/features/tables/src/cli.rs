@@ -136,9 +136,17 @@ async fn describe(args: &TableArgs) -> Result<(), Failure> {
         ("Table", Some(report.identifier.clone())),
         ("State", Some(state(&report))),
         ("Mode", Some(report.mode.clone())),
+        ("Owner", report.owner.clone()),
         ("Location", report.location.clone()),
         ("Catalog", report.catalog.clone()),
         ("Content", Some(content(&report))),
+        (
+            "Stored",
+            Some(format!(
+                "{} with old snapshots and errors",
+                human_bytes(report.size.stored_bytes)
+            )),
+        ),
         ("Lag", Some(counted(report.lag_records, "record"))),
         ("Last commit", report.last_commit_ms.map(time)),
         ("Errors", report.error_table.as_ref().map(errors)),

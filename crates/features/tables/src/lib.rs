@@ -14,15 +14,17 @@
 //! | `writing_feature` | the job and the catalog; this and all modules below need the Cargo feature `iceberg` |
 //! | `scheduler` | keeps a stored job for each lane with a table |
 //! | `lane` | that job: gives each table its turn, and deletes dropped ones |
+//! | `turns` | shares the turns of a node among namespaces |
+//! | `permit` | the rights of a table's owner, and the room of its namespace |
 //! | `writer` | one turn of a table: reads, commits, maintains and reports |
-//! | `rows` | records to rows, without I/O |
+//! | `pending`, `rows` | the batches of a read; records to rows, without I/O |
 //! | `rejected` | the error table |
 //! | `mirrored` | the schemas of a mirror's records |
 //! | `positions` | the offsets in a table's properties |
 //! | `node` | the parts that the lanes of a node share |
 //! | `listener` | the routes of `iceberg.listen` |
 //! | `external` | the client of another catalog |
-//! | `folder`, `limits` | a table's files in the object store; bounds |
+//! | `folder`, `usage`, `limits` | a table's files in the object store; their size; bounds |
 
 pub mod api;
 #[cfg(feature = "cli")]
@@ -46,6 +48,10 @@ mod mirrored;
 #[cfg(feature = "iceberg")]
 mod node;
 #[cfg(feature = "iceberg")]
+mod pending;
+#[cfg(feature = "iceberg")]
+mod permit;
+#[cfg(feature = "iceberg")]
 mod positions;
 #[cfg(feature = "iceberg")]
 mod rejected;
@@ -55,6 +61,10 @@ mod rows;
 mod scheduler;
 #[cfg(all(test, feature = "iceberg"))]
 mod tests;
+#[cfg(feature = "iceberg")]
+mod turns;
+#[cfg(feature = "iceberg")]
+mod usage;
 #[cfg(feature = "iceberg")]
 mod writer;
 #[cfg(feature = "iceberg")]

@@ -13,11 +13,57 @@ pub const LANE_INTERVAL: Duration = Duration::from_millis(500);
 /// A lane reads its documents at least so often, and whenever a topic has changed.
 pub const DOCUMENTS_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A node asks for a further lane so much later for each one that it runs. So lanes spread over the nodes.
-pub const HANDICAP_PER_LANE: Duration = Duration::from_millis(200);
+/// The interval at which a table checks the rights of its owner between its turns. A turn checks them before each read.
+pub const PERMIT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// The pause before a table looks again at a record whose schema its owner may not read.
+pub const DENIED_SCHEMA_PAUSE: Duration = Duration::from_secs(5);
+
+/// The time that one turn waits for the quotas of its owner. A throttled table then commits, and frees its slot.
+pub const QUOTA_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The tables of a namespace stop at twice its `stored.bytes`, and no earlier than this far beyond that limit. So a small
+/// limit stops no table that only finishes the records which its namespace could produce.
+pub const TABLE_OVERSHOOT_BYTES_MIN: u64 = 64 << 20;
 
 /// The tables that a node works on at a time. With [`BUFFER_BYTES`], it bounds the memory for any number of tables.
 pub const TURNS_AT_ONCE: usize = 2;
+
+/// A turn that has run for this time gives up its slot.
+pub const OVERDUE_TIME: Duration = Duration::from_secs(15);
+
+/// The overdue turns that run beside [`TURNS_AT_ONCE`] others. They keep their memory.
+pub const OVERDUE_TURNS_MAX: usize = 2;
+
+/// The time that a namespace has used counts half after this time.
+pub const USED_TIME_HALF_LIFE: Duration = Duration::from_secs(60);
+
+/// An append or a deletion is cancelled after this time. It allows for four requests to the slowest catalog.
+pub const APPEND_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The same for maintenance, whose search for unused files reads every manifest and cannot be divided.
+pub const MAINTENANCE_TIME_MAX: Duration = Duration::from_secs(300);
+
+/// The bound on the data files of one turn.
+pub struct TurnFiles {
+    pub first: usize,
+    pub min: usize,
+    pub max: usize,
+}
+
+/// The bound doubles after a fast turn that has reached it, and halves after an overdue one. So it follows the speed of the
+/// store. The highest value leaves room for `bucket(1000, …)`.
+pub const TURN_FILES: TurnFiles = TurnFiles { first: 500, min: 16, max: 2_000 };
+
+/// A turn that reaches that bound with fewer rows in each file is followed by [`SCATTERED_PAUSE`], and reports a problem.
+pub const SCATTERED_ROWS_PER_FILE: u64 = 10;
+pub const SCATTERED_PAUSE: Duration = Duration::from_secs(5);
+
+/// The least memory with which a turn begins, also while other jobs need theirs.
+pub const TURN_MEMORY_BYTES_MIN: usize = 4 << 20;
+
+/// The problems in the document of a table.
+pub const PROBLEMS_MAX: usize = 4;
 
 /// The rows of one table in memory. They are then written as files. A node's peak is several times as much: the allocator
 /// keeps freed buffers for some seconds, apart for each thread that has converted rows.
@@ -84,3 +130,6 @@ pub const REMEMBERED_TABLES_MAX: usize = 64;
 /// The documents of a namespace other than `default` in one lane, which makes about 8,000 in all. Tables outlive their
 /// topics, so the limit of partitions does not bound them.
 pub const NAMESPACE_TABLES_PER_LANE_MAX: usize = 256;
+
+/// The same for `default`, which has the tables of all users of a cluster without namespaces.
+pub const DEFAULT_TABLES_PER_LANE_MAX: usize = 1_024;

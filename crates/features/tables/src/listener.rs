@@ -216,7 +216,7 @@ impl CatalogPort {
             catalogs.clear();
         }
         let new = || {
-            let files = TableFolder::new(&self.parts.store, record, role);
+            let files = TableFolder::new(&self.parts.store, record, role, None);
             let random = self.parts.service.random().clone();
             Arc::new(FolderCatalog::new(files, location.clone(), Clock::system(), random))
         };

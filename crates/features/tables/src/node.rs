@@ -1,36 +1,39 @@
 //! The parts that the lanes of a node share.
 
-use std::pin::pin;
-use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_control_api::watch::WatchStart;
-use ottla_control_api::{ControlPlane, PartitionBounds, TableRecord, confirm_archived};
+use ottla_control_api::{
+    ControlPlane, PartitionBounds, PartitionCleanup, TableRecord, TypedCalls as _,
+    confirm_archived, queries,
+};
 use ottla_env::{Clock, Random};
 use ottla_iceberg_format::{FolderCatalog, IcebergError, IcebergResult, TableCatalog, TableParts};
-use ottla_jobs::JobProgress;
 use ottla_model::{ClusterId, TopicId};
 use ottla_object_io::{Store, StoreUrl};
-use ottla_service::DocumentTransaction;
+use ottla_service::{DocumentTransaction, WorkAuthority};
 use ottla_storage::budget::MemoryScale;
 use ottla_storage::cache::Cache;
 use ottla_storage::read::{Reader, ReaderParts};
 use ottla_storage::view::{View, ViewTask};
 use ottla_telemetry::Metrics;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
 
 use crate::external::ExternalCatalog;
 use crate::folder::{TableFolder, TableRole, folder_key};
-use crate::limits::{CACHE_BYTES, TURN_TIME, TURNS_AT_ONCE};
+use crate::limits::CACHE_BYTES;
+use crate::permit::RecentTableBytes;
+use crate::turns::TurnQueue;
+use crate::usage::TableUsage;
 
 /// The parts of a compactor that its tables need.
 #[derive(Clone)]
 pub struct TableJobParts {
     /// The control plane.
     pub control: Arc<dyn ControlPlane>,
+    /// The rights and quotas of the owners of tables.
+    pub authority: WorkAuthority,
     /// The object store.
     pub store: Arc<dyn Store>,
     /// Its URL, as engines need it.
@@ -51,9 +54,8 @@ pub struct TableJobParts {
 
 pub(crate) struct TableNode {
     pub parts: TableJobParts,
-    turns: Semaphore,
-    /// The number of lanes that this node runs.
-    pub lanes: AtomicU32,
+    pub turns: TurnQueue,
+    pub table_bytes: RecentTableBytes,
     source: Mutex<Weak<TopicReadPath>>,
 }
 
@@ -66,8 +68,12 @@ pub(crate) struct TopicReadPath {
 
 impl TableNode {
     pub fn new(parts: TableJobParts) -> Self {
-        let turns = Semaphore::new(TURNS_AT_ONCE);
-        Self { parts, turns, lanes: AtomicU32::new(0), source: Mutex::default() }
+        Self {
+            parts,
+            turns: TurnQueue::default(),
+            table_bytes: RecentTableBytes::default(),
+            source: Mutex::default(),
+        }
     }
 
     pub fn source(&self) -> Arc<TopicReadPath> {
@@ -98,15 +104,10 @@ impl TableNode {
         DocumentTransaction::of_job(&*self.parts.control, &self.parts.random)
     }
 
-    /// Waits for one of the node's turns. A long queue is no hang of the job.
-    pub async fn turn(&self, progress: &JobProgress) -> SemaphorePermit<'_> {
-        let mut acquired = pin!(self.turns.acquire());
-        loop {
-            progress.note();
-            if let Ok(permit) = timeout(TURN_TIME, &mut acquired).await {
-                return permit.expect("the semaphore is never closed");
-            }
-        }
+    /// The offsets of a topic's partitions, with the progress of key compaction. It costs the leader more than [`Self::bounds`].
+    pub async fn partitions(&self, topic: TopicId) -> IcebergResult<Vec<PartitionCleanup>> {
+        let asked = self.parts.control.ask(queries::topic_cleanup(topic)).await;
+        asked.map_err(IcebergError::unavailable)
     }
 
     /// The offsets of a topic's partitions, from the leader. A view has only those that are being read.
@@ -138,6 +139,11 @@ impl TableNode {
         }
     }
 
+    /// Whether a table is in this node's store, which it is not after a restore into another bucket.
+    pub fn has_folder_of(&self, record: &TableRecord) -> bool {
+        record.location == self.location(record.name.as_str(), record.id)
+    }
+
     /// The external catalog of a table, if it has one.
     pub fn catalog_of(&self, record: &TableRecord) -> IcebergResult<Option<&Arc<ExternalCatalog>>> {
         let Some(url) = &record.catalog else { return Ok(None) };
@@ -149,15 +155,20 @@ impl TableNode {
         })
     }
 
-    pub fn table_parts(&self, record: &TableRecord, role: TableRole) -> IcebergResult<TableParts> {
+    pub fn table_parts(
+        &self,
+        record: &TableRecord,
+        role: TableRole,
+        usage: &Arc<TableUsage>,
+    ) -> IcebergResult<TableParts> {
         let TableJobParts { store, clock, random, .. } = self.parts.clone();
-        if record.location != self.location(record.name.as_str(), record.id) {
+        if !self.has_folder_of(record) {
             return Err(IcebergError::invalid(format!(
                 "the table is at {}, outside this cluster's object store: drop it, and set its mode again",
                 record.location
             )));
         }
-        let files = TableFolder::new(&store, record, role);
+        let files = TableFolder::new(&store, record, role, Some(usage));
         let location = role.location(record);
         let catalog: Arc<dyn TableCatalog> = match self.catalog_of(record)? {
             Some(external) => Arc::new(external.table(record, role)),

@@ -89,6 +89,9 @@ pub struct ListedErrors {
     /// The commits with errors so far.
     pub number: u64,
     pub files: Vec<DataFile>,
+    /// The rows of all those commits. Ottla 0.4.0 does not write it.
+    #[serde(default)]
+    rows: Option<u64>,
 }
 
 impl ListedErrors {
@@ -98,9 +101,16 @@ impl ListedErrors {
             .map_err(|error| IcebergError::invalid(format!("table property {LISTED}: {error}")))
     }
 
-    /// Those of the next commit.
-    pub fn followed_by(&self, files: Vec<DataFile>) -> Self {
-        Self { number: self.number + u64::from(!files.is_empty()), files }
+    /// All rows that the error table has ever got, if the property says so.
+    pub fn total_rows(&self) -> Option<u64> {
+        self.rows.or((self.number == 0).then_some(0))
+    }
+
+    /// Those of the next commit. `known_rows` is the total so far, for a property without one.
+    pub fn followed_by(&self, files: Vec<DataFile>, known_rows: u64) -> Self {
+        let earlier = self.total_rows().unwrap_or(known_rows);
+        let rows = files.iter().map(DataFile::rows).fold(earlier, u64::saturating_add);
+        Self { number: self.number + u64::from(!files.is_empty()), files, rows: Some(rows) }
     }
 
     pub fn add_to(&self, properties: &mut BTreeMap<String, String>) {

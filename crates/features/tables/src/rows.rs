@@ -3,16 +3,14 @@
 //! Every row has the same first columns. A field of a schema that has the name of one gets the prefix `value_`.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_control_api::topic_configs::TableMode;
 use ottla_iceberg_format::{RowBatch, RowBinding};
 use ottla_model::Offset;
 use ottla_schemas::framing::{self, VALUE_SCHEMA_HEADER};
 use ottla_schemas::{Cell, Column, ColumnType, RowReader, Schema, SchemaKey};
-use ottla_storage::read::FetchedRecords;
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
@@ -20,6 +18,7 @@ use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
 use crate::limits::{
     HEADERS_MAX, PLAIN_BATCH_BYTES_MAX, SCHEMAS_BYTES_MAX, SCHEMAS_MAX, TIMESTAMP_MS_MAX,
 };
+use crate::pending::PendingRecords;
 use crate::rejected::RejectedRows;
 
 /// The column with a record's time.
@@ -82,52 +81,13 @@ fn field_column(field: &Column) -> Column {
     }
 }
 
-/// The batches of one partition from one read, up to the next record without a row.
-pub struct PendingRecords {
-    partition: i32,
-    /// The offset of that record.
-    pub next: Offset,
-    /// The offset behind the last batch.
-    end: Offset,
-    batches: VecDeque<Bytes>,
-    /// The first of them, while a pause has interrupted it.
-    plain: Option<PlainBatch>,
-}
-
-impl PendingRecords {
-    /// Takes a read of committed records from an offset on, without the markers and the aborted batches.
-    pub fn new(partition: i32, next: Offset, records: FetchedRecords) -> Result<Self, String> {
-        let fetched = records.joined();
-        let end = records.next_offset.unwrap_or(next).max(next);
-        let mut batches = VecDeque::new();
-        for batch in fetched.iter() {
-            let batch = batch.map_err(|error| error.to_string())?;
-            if batch.is_visible_from(next.0) {
-                batches.push_back(fetched.bytes.slice_ref(batch.bytes));
-            }
-        }
-        Ok(Self { partition, next, end, batches, plain: None })
-    }
-
-    pub fn partition(&self) -> usize {
-        self.partition as usize
-    }
-
-    /// Leaves out the batches that begin at an offset or later.
-    pub fn end_at(&mut self, end: Offset) {
-        let base = |bytes: &Bytes| Offset(batch::parse(bytes).expect("it was parsed").base_offset);
-        let kept = self.batches.partition_point(|bytes| base(bytes) < end);
-        if let Some(first) = self.batches.split_off(kept).front() {
-            self.end = base(first);
-        }
-    }
-}
-
 /// The reason why a conversion returns before its last record.
 #[derive(Debug, PartialEq, Eq)]
 pub enum RowsPause {
     /// The caller writes the rows, and continues.
     Full,
+    /// The rows need as many files as the commit may still write. The caller ends it.
+    OutOfFiles,
     /// The caller adds this schema, and continues.
     NeedsSchema(SchemaKey),
 }
@@ -137,6 +97,8 @@ pub struct RowConverter {
     mode: TableMode,
     /// The memory of rows at which it pauses.
     bytes_max: usize,
+    /// The files of buffered rows at which it pauses.
+    pub files_max: usize,
     pub batch: RowBatch,
     /// That of [`first_columns`].
     plain: RowBinding,
@@ -179,6 +141,7 @@ impl RowConverter {
         Ok(Self {
             mode,
             bytes_max,
+            files_max: usize::MAX,
             plain,
             batch,
             schemas: BTreeMap::new(),
@@ -202,6 +165,10 @@ impl RowConverter {
     /// Makes a row of each record, in the table or among the rejected ones.
     pub fn convert(&mut self, pending: &mut PendingRecords) -> Result<(), RowsPause> {
         while let Some(bytes) = pending.batches.front().cloned() {
+            // Unreadable batches fill the buffer too.
+            if self.rejected.memory_bytes() >= self.bytes_max {
+                return Err(RowsPause::Full);
+            }
             let decompress =
                 || PlainBatch::within(&bytes, PLAIN_BATCH_BYTES_MAX, &mut self.scratch);
             let fault = match pending.plain.take().map_or_else(decompress, Ok) {
@@ -217,7 +184,7 @@ impl RowConverter {
             };
             let header = batch::parse(&bytes).expect("`PendingRecords::new` has parsed it");
             if let Some(fault) = fault {
-                let offset = pending.next.0.max(header.base_offset);
+                let offset = pending.next().0.max(header.base_offset);
                 let timestamp = header.max_timestamp;
                 let whole =
                     FetchedRecord { offset, timestamp, value: Some(&bytes), ..Default::default() };
@@ -225,11 +192,12 @@ impl RowConverter {
                     "the value is a whole batch, which cannot be read from this offset on: {fault}"
                 );
                 self.rejected.push(pending.partition, &whole, reason);
+                pending.pass_rows(Offset(offset)..Offset(end_of(&header)));
             }
-            pending.next = Offset(end_of(&header));
+            pending.pass_gap(Offset(end_of(&header)));
             pending.batches.pop_front();
         }
-        pending.next = pending.end;
+        pending.pass_gap(pending.end);
         Ok(())
     }
 
@@ -240,8 +208,11 @@ impl RowConverter {
     ) -> Result<(), RowFault> {
         for record in plain.records_within(HEADERS_MAX + 1) {
             let record = record.ok_or("a record is malformed")?;
-            if record.offset < pending.next.0 {
+            if record.offset < pending.next().0 {
                 continue;
+            }
+            if self.batch.pending_files() >= self.files_max {
+                return Err(RowFault::Pause(RowsPause::OutOfFiles));
             }
             if self.batch.memory_bytes() + self.rejected.memory_bytes() >= self.bytes_max {
                 return Err(RowFault::Pause(RowsPause::Full));
@@ -252,7 +223,7 @@ impl RowConverter {
                 }
                 pushed => pushed?,
             }
-            pending.next = Offset(record.offset).plus(1);
+            pending.pass_rows(Offset(record.offset)..Offset(record.offset).plus(1));
         }
         Ok(())
     }

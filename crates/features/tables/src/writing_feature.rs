@@ -53,10 +53,12 @@ impl Feature for TableWritingFeature {
     }
 
     fn job(&self, surroundings: &JobSurroundings) -> Option<JobKind> {
-        let JobSurroundings { control, clock, merge, is_compactor, .. } = surroundings.clone();
+        let JobSurroundings { control, authority, clock, merge, is_compactor, .. } =
+            surroundings.clone();
         let Self { store_url, catalog, file_grace } = self.clone();
         let parts = TableJobParts {
             control,
+            authority,
             store: merge.store,
             store_url,
             cluster: merge.cluster,

@@ -197,7 +197,9 @@ impl Node {
         }
         self.reporting = start_reporting(context, &self.rpc, own, &control);
         if context.options.cluster.roles.has(Role::Compactor) || self.broker.is_some() {
-            let jobs = NodeJobs::start(context, &self.rpc, self.broker.as_ref(), store, control);
+            let broker = self.broker.as_ref();
+            let security = &self.security.broker;
+            let jobs = NodeJobs::start(context, &self.rpc, broker, security, store, control);
             self.jobs = Some(jobs.await?);
         }
         Ok(())

@@ -9,6 +9,7 @@
 mod by_key;
 mod compatibility;
 mod delete;
+mod for_jobs;
 mod import;
 mod look_up;
 mod parse;
@@ -28,8 +29,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub use self::delete::SchemaDeletion;
+pub use self::for_jobs::{SchemaReader, schema_of_record};
 pub use self::look_up::LookUpOptions;
-pub use self::parse::{IdContext, schema_of_record};
+pub use self::parse::IdContext;
 pub use self::read::SchemaListing;
 pub use self::register::RegisterOptions;
 pub use self::settings::SettingSource;

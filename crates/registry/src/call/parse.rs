@@ -3,19 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_env::spawn_blocking;
-use ottla_model::{AclOperation, NamespaceName};
+use ottla_model::AclOperation;
 use ottla_schemas::framing::RecordPart;
-use ottla_schemas::{ReferencedSchema, Schema, SchemaError, SchemaFormat, SchemaKey, WorkBudget};
-use ottla_service::{DocumentTransaction, RegistryScope};
-use uuid::Uuid;
+use ottla_schemas::{ReferencedSchema, Schema, SchemaError, SchemaFormat, WorkBudget};
 
 use super::RegistryCall;
 use crate::content::{SchemaContent, SchemaReference};
-use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
+use crate::error::{RegistryError, RegistryResult};
 use crate::limits::{REFERENCE_DEPTH_MAX, REFERENCED_BYTES_MAX, REFERENCES_MAX};
 use crate::store::RegistryTransaction;
-use crate::store::keys::RegistryKeys;
 use crate::store::values::{SchemaPlace, StoredVersion};
 use crate::subject::SubjectName;
 use crate::version::{FoundSchema, Visibility};
@@ -127,7 +123,7 @@ pub enum IdContext<'a> {
 }
 
 impl IdContext<'_> {
-    async fn place(
+    pub(super) async fn place(
         self,
         transaction: &mut RegistryTransaction<'_>,
         id: i32,
@@ -168,37 +164,18 @@ impl SubjectDistance {
     }
 }
 
-/// The schema that a value in a namespace names, for a job without a broker.
-///
-/// # Errors
-/// `UnknownSchema` or `InvalidSchema` if no retry helps.
-pub async fn schema_of_record(
-    documents: DocumentTransaction<'_>,
-    namespace: NamespaceName,
-    context: IdContext<'_>,
-    key: SchemaKey,
-) -> RegistryResult<Schema> {
-    let keys = RegistryKeys { scope: RegistryScope::of(namespace) };
-    let transaction = &mut RegistryTransaction { documents, keys: &keys, share: None };
-    let (place, name) = match key {
-        SchemaKey::Id(id) => (Some(context.place(transaction, id).await?), id.to_string()),
-        SchemaKey::Guid(guid) => {
-            let guid = Uuid::from_bytes(guid);
-            (transaction.with_guid(guid).await?.into_iter().next(), guid.to_string())
-        }
-    };
-    let unknown =
-        || RegistryErrorKind::UnknownSchema.saying(format!("the registry has no schema {name}"));
-    let place = place.ok_or_else(unknown)?;
-    let stored = transaction.schema(&place).await?.ok_or_else(unknown)?;
-    let parse =
-        prepare_parse(transaction, &place.context, &stored.content, Visibility::All).await?;
-    let parsed = spawn_blocking(parse).await;
-    Ok(parsed.map_err(|error| RegistryErrorKind::Internal.saying(error.to_string()))??)
+/// The subjects that a schema refers to, directly or not.
+pub(super) async fn referenced_subjects(
+    transaction: &mut RegistryTransaction<'_>,
+    subject: &SubjectName,
+    content: &SchemaContent,
+) -> RegistryResult<Vec<SubjectName>> {
+    let referenced = read_references(transaction, subject, content, Visibility::All).await?;
+    Ok(referenced.into_values().map(|target| target.subject).collect())
 }
 
 /// Reads the references of a schema, and returns the work that parses it.
-async fn prepare_parse(
+pub(super) async fn prepare_parse(
     transaction: &mut RegistryTransaction<'_>,
     subject: &SubjectName,
     content: &SchemaContent,

@@ -7,13 +7,37 @@
 
 use ottla_authorizer::{AccessDecision, AuditEntry};
 use ottla_model::{AclOperation, ResourceType};
+use ottla_service::Access;
 
 use super::RegistryCall;
 use crate::error::{RegistryErrorKind, RegistryResult};
 use crate::subject::SubjectName;
 
-fn resource_of(subject: &SubjectName) -> String {
+pub(super) fn resource_of(subject: &SubjectName) -> String {
     format!("@subject:{subject}")
+}
+
+/// The refusing resource when only the subject's own name counts.
+pub(super) fn refusing_resource_of_name(
+    access: Access<'_>,
+    operation: AclOperation,
+    subject: &SubjectName,
+) -> Option<String> {
+    let resource = resource_of(subject);
+    let own = access.decision(operation, ResourceType::Topic, &resource)?;
+    let Some(topic) = subject.topic() else {
+        return (!own.is_allowed()).then_some(resource);
+    };
+    match (own, access.decision(operation, ResourceType::Topic, topic)?) {
+        (AccessDecision::DeniedByAcl, _) => Some(resource),
+        (_, AccessDecision::DeniedByAcl) => Some(topic.to_owned()),
+        (AccessDecision::SuperUser | AccessDecision::AllowedByAcl, _) => None,
+        (_, AccessDecision::AllowedByAcl) => None,
+        (AccessDecision::AllowedWithoutAcls, of_topic) => {
+            (!of_topic.is_allowed()).then(|| topic.to_owned())
+        }
+        _ => Some(resource),
+    }
 }
 
 impl RegistryCall<'_> {
@@ -22,7 +46,8 @@ impl RegistryCall<'_> {
         if self.is_granted || self.service().security().authorizer.is_none() {
             return None;
         }
-        let refusing = self.refusing_resource_of_name(operation, subject)?;
+        let access = self.service().access(self.caller);
+        let refusing = refusing_resource_of_name(access, operation, subject)?;
         (!self.is_allowed_by_alias(operation, subject)).then_some(refusing)
     }
 
@@ -37,31 +62,7 @@ impl RegistryCall<'_> {
         let own = access.decision(operation, ResourceType::Topic, &resource_of(subject));
         let mut others = names.aliases.iter().map(|alias| subject.with_topic(alias.as_str()));
         own != Some(AccessDecision::DeniedByAcl)
-            && others.any(|other| self.refusing_resource_of_name(operation, &other).is_none())
-    }
-
-    /// The refusing resource when only the subject's own name counts.
-    fn refusing_resource_of_name(
-        &self,
-        operation: AclOperation,
-        subject: &SubjectName,
-    ) -> Option<String> {
-        let access = self.service().access(self.caller);
-        let resource = resource_of(subject);
-        let own = access.decision(operation, ResourceType::Topic, &resource)?;
-        let Some(topic) = subject.topic() else {
-            return (!own.is_allowed()).then_some(resource);
-        };
-        match (own, access.decision(operation, ResourceType::Topic, topic)?) {
-            (AccessDecision::DeniedByAcl, _) => Some(resource),
-            (_, AccessDecision::DeniedByAcl) => Some(topic.to_owned()),
-            (AccessDecision::SuperUser | AccessDecision::AllowedByAcl, _) => None,
-            (_, AccessDecision::AllowedByAcl) => None,
-            (AccessDecision::AllowedWithoutAcls, of_topic) => {
-                (!of_topic.is_allowed()).then(|| topic.to_owned())
-            }
-            _ => Some(resource),
-        }
+            && others.any(|other| refusing_resource_of_name(access, operation, &other).is_none())
     }
 
     /// Whether the caller may read a subject. A denial is not audited.

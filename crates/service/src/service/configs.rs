@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::MirrorConfigs;
-use ottla_control_api::topic_configs::REPLICAS;
+use ottla_control_api::topic_configs::{REPLICAS, TopicWork};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, TopicCommands as _};
 use ottla_env::compiled_once;
@@ -277,9 +277,13 @@ impl Service {
                 // The assignment is no config: it stays, and is not shown any more.
                 let is_kept = |name: &str| name == REPLICAS || MirrorConfigs::ALL.contains(&name);
                 let set = topic.configs.keys().filter(|config| !is_kept(config));
+                let set = set.filter(|config| !TopicWork::is_hidden_config(config));
                 let set = set.filter(|config| !topic::is_fixed_by_cluster(topic, config));
                 let changes = edits::replacement(set.cloned(), configs)?;
-                TopicChange { changes, ..TopicChange::default() }.checked(topic)
+                let mut change =
+                    TopicChange { changes, ..TopicChange::default() }.checked(topic)?;
+                self.keep_working_owners(topic, &mut change.changes);
+                Ok(change)
             };
             self.change_topic(
                 resolver.granted(),
@@ -323,7 +327,8 @@ impl Service {
             {
                 return Err(internal);
             }
-            let change = compute(&topic)?;
+            let mut change = compute(&topic)?;
+            Box::pin(self.own_topic_change(resolver.access.caller(), &topic, &mut change)).await?;
             let after = change.applied_to(&topic);
             topic::check_level(context, &after).await?;
             Box::pin(self.check_growth_consent(&topic, &after)).await?;
@@ -388,8 +393,9 @@ pub(super) fn with_changes(
     set: &BTreeMap<String, String>,
     changes: &ConfigChanges,
 ) -> AuditEntry {
-    let before = changes.keys().map(|name| (name, set.get(name)));
-    let after = changes.iter().map(|(name, value)| (name, value.as_ref()));
+    let shown = || changes.iter().filter(|(name, _)| !TopicWork::is_hidden_config(name));
+    let before = shown().map(|(name, _)| (name, set.get(name)));
+    let after = shown().map(|(name, value)| (name, value.as_ref()));
     entry.with_configs("before", before).with_configs("after", after)
 }
 

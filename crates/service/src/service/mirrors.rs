@@ -1,12 +1,14 @@
 //! The operations of links on mirrored topics.
 //!
-//! The right is on the cluster, and is checked once. So they take stored names, and no ACL of a topic or a group applies.
+//! The right is on the cluster, and is checked once. So they take stored names, and need no ACL of a topic or a group. An ACL
+//! that denies the caller a topic still wins, and the copies count towards the caller's quotas.
 //! Links are part of the namespace `default`, and see no topic of another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_authorizer::AccessDecision;
 use ottla_control_api::topic_configs::{self, TopicConfig};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{
@@ -23,10 +25,10 @@ use ottla_model::{
     ResourceType, TopicId, TopicName,
 };
 use ottla_storage::read::{FetchParams, FetchPartition, FetchedPartition, IsolationLevel};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind, random_uuid};
-use crate::configs::topic::has_level;
+use crate::configs::topic::{TopicChange, has_level};
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::service_error::NamedBy;
 
@@ -36,7 +38,10 @@ const POSITIONS_PER_QUERY: i32 = 10_000;
 /// The mirrored topics, on behalf of an administrator. Cheap to clone.
 #[derive(Clone)]
 pub struct MirrorService {
+    /// Without ACLs.
     service: Service,
+    /// With them.
+    guarded: Service,
     caller: Caller,
 }
 
@@ -48,7 +53,11 @@ impl Service {
         right: AclOperation,
     ) -> Result<MirrorService, ServiceError> {
         self.access(caller).cluster(right).map_err(ServiceError::explained)?;
-        Ok(MirrorService { service: self.without_acls(), caller: caller.clone() })
+        Ok(MirrorService {
+            service: self.without_acls(),
+            guarded: self.clone(),
+            caller: caller.clone(),
+        })
     }
 }
 
@@ -56,6 +65,50 @@ impl MirrorService {
     /// The service without ACLs, and the caller for it.
     pub fn unrestricted(&self) -> (&Service, &Caller) {
         (&self.service, &self.caller)
+    }
+
+    /// Fails if an ACL denies the caller an operation on a topic.
+    fn check_not_denied(
+        &self,
+        operation: AclOperation,
+        name: &TopicName,
+    ) -> Result<(), ServiceError> {
+        let access = self.guarded.access(&self.caller).of_stored();
+        let decision = access.decision(operation, ResourceType::Topic, name.as_str());
+        if decision != Some(AccessDecision::DeniedByAcl) {
+            return Ok(());
+        }
+        let message = format!(
+            "an ACL denies {} {operation} on the topic {name}: delete that ACL, or leave the topic out of the link",
+            self.caller.principal
+        );
+        Err(ServiceError::new(Kind::TopicDenied, message))
+    }
+
+    /// Waits until the caller may store these copies, and charges them as a produce. `note_wait` is called in each second
+    /// of the wait.
+    ///
+    /// # Errors
+    /// When an ACL denies the caller WRITE on one of the topics, or its namespace is at its `stored.bytes`.
+    pub async fn admit_copies(
+        &self,
+        append: &AppendCopies,
+        note_wait: impl Fn(),
+    ) -> Result<(), ServiceError> {
+        let extents = &append.output.extents;
+        let ids: BTreeSet<TopicId> = extents.iter().map(|extent| extent.partition.topic).collect();
+        for topic in ids.into_iter().filter_map(|id| self.service.context.view.topic(id)) {
+            self.check_not_denied(AclOperation::Write, &topic.name)?;
+        }
+        if let Some(refusal) = self.service.stored_bytes_refusal(&self.caller) {
+            return Err(refusal);
+        }
+        let bytes = extents.iter().map(|extent| extent.length as usize).sum();
+        let mut admitted = Box::pin(self.service.meter_produce(&self.caller, &[], bytes));
+        while timeout(Duration::from_secs(1), &mut admitted).await.is_err() {
+            note_wait();
+        }
+        Ok(())
     }
 
     /// Fails below the feature level of mirrors.
@@ -134,9 +187,11 @@ impl MirrorService {
         &self,
         name: TopicName,
         partitions: i32,
-        configs: BTreeMap<String, String>,
+        mut configs: BTreeMap<String, String>,
     ) -> Result<(), ServiceError> {
         assert!(configs.contains_key(MirrorConfigs::LINK), "a link creates only mirrors");
+        self.check_not_denied(AclOperation::Create, &name)?;
+        Box::pin(self.guarded.own_new_topic(&self.caller, &name, &mut configs)).await?;
         let refuse = |message| ServiceError::new(Kind::InvalidConfig, message);
         topic_configs::check_together(&configs).map_err(refuse)?;
         let access = self.service.access(&self.caller);
@@ -153,6 +208,9 @@ impl MirrorService {
 
     /// Adds partitions to a mirrored topic.
     pub async fn grow(&self, topic: TopicId, total: i32) -> Result<(), ServiceError> {
+        if let Some(topic) = self.service.context.view.topic(topic) {
+            self.check_not_denied(AclOperation::Alter, &topic.name)?;
+        }
         let control = self.service.control_for(&self.caller);
         control.create_partitions(CreatePartitions { topic, total }).await.map_err(of_operation)
     }
@@ -163,15 +221,20 @@ impl MirrorService {
         topic: &TopicInfo,
         values: BTreeMap<String, String>,
     ) -> Result<(), ServiceError> {
+        if values.keys().any(|name| !MirrorConfigs::ALL.contains(&name.as_str())) {
+            self.check_not_denied(AclOperation::AlterConfigs, &topic.name)?;
+        }
         let link = topic.configs.get(MirrorConfigs::LINK).cloned();
+        let mut change = TopicChange {
+            changes: values.iter().map(|(name, new)| (name.clone(), Some(new.clone()))).collect(),
+            expected: [(MirrorConfigs::LINK.to_owned(), link)].into(),
+        };
+        Box::pin(self.guarded.own_topic_change(&self.caller, topic, &mut change)).await?;
         let access = self.service.access(&self.caller);
         let entry = access.audit("AlterConfigs", ResourceType::Topic, topic.name.as_str());
         let entry = entry.with_configs("configs", values.iter().map(|(key, new)| (key, Some(new))));
-        let command = ChangeTopicConfigs {
-            topic: topic.id,
-            changes: values.into_iter().map(|(name, value)| (name, Some(value))).collect(),
-            expected: [(MirrorConfigs::LINK.to_owned(), link)].into(),
-        };
+        let TopicChange { changes, expected } = change;
+        let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
         let changed = self.service.control_for(&self.caller).change_configs(command).await;
         entry.finish(&changed);
         match changed {

@@ -40,6 +40,7 @@
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
+//! | `topic_owners`, `work_authority` | the owners of tables and of the growth of partitions; their rights and quotas on any node |
 //! | `jobs`, `owned_jobs` | creates, pauses, deletes and describes stored jobs; those of transactional ids |
 //! | `mirrors` | the operations of links on mirrored topics |
 //! | `cuts` | creates, describes and deletes cuts |
@@ -98,10 +99,12 @@ mod share;
 mod surroundings;
 mod tables;
 mod tokens;
+mod topic_owners;
 mod topics;
 mod traffic;
 mod transactions;
 mod users;
+mod work_authority;
 
 pub use access::Access;
 pub use acls::DeletedAcls;
@@ -161,6 +164,7 @@ pub use topics::{
 pub use traffic::{ConnectionTraffic, TrafficCounts};
 pub use transactions::{DescribedTransaction, TransactionFilter, TransactionalProducer};
 pub use users::CredentialChange;
+pub use work_authority::{ActingOwner, WorkAuthority};
 
 pub use crate::caller::{Caller, RequestOrigin, Software};
 pub use crate::configs::edits::{ConfigEdit, EditKind};

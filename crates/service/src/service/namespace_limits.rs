@@ -17,7 +17,7 @@ use ottla_control_api::namespace_limits::{
     RecordFlow, refusal,
 };
 use ottla_control_api::security::SecurityWatch;
-use ottla_control_api::{TypedCalls as _, queries};
+use ottla_control_api::{ChargesByNamespace, StorageCharges, TypedCalls as _, queries};
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::feature_level::NAMESPACES_FROM;
 use ottla_model::NamespaceName;
@@ -43,6 +43,8 @@ pub(super) struct NamespaceHoldings {
     own_connections: Mutex<BTreeMap<NamespaceName, u64>>,
     /// The leader's last reply.
     granted: Mutex<NamespaceGrants>,
+    /// The tables and holds of the namespaces that are at their limit of stored bytes.
+    charges: Mutex<ChargesByNamespace>,
     /// Whether a namespace has a limit of its stored bytes.
     limits_stored_bytes: AtomicBool,
     /// The stated capacity of this broker, by [`RecordFlow`].
@@ -114,9 +116,51 @@ impl Service {
         let max = self.namespace_limit(&namespace, LIMIT)?;
         let stored = holdings.granted.lock().stored_bytes.get(namespace.as_str()).copied();
         (stored.unwrap_or(0) >= max).then(|| {
-            let text = refusal(&namespace, LIMIT, max, "delete records or topics");
-            ServiceError::new(Kind::PolicyViolation, text)
+            let charges = holdings.charges.lock().get(namespace.as_str()).cloned();
+            let remedy = self.stored_bytes_remedy(caller, &charges.unwrap_or_default());
+            ServiceError::new(Kind::PolicyViolation, refusal(&namespace, LIMIT, max, &remedy))
         })
+    }
+
+    /// Names the largest tables and holds of the caller's namespace, as far as the caller may describe them.
+    fn stored_bytes_remedy(&self, caller: &Caller, charges: &StorageCharges) -> String {
+        /// A response repeats the text for each partition.
+        const CAUSES_MAX: usize = 2;
+        let access = self.access(caller);
+        let shown = |kind, stored: &str| {
+            let name = access.scope().shown(kind, stored)?;
+            access.permits(AclOperation::Describe, kind, name).then(|| name.to_owned())
+        };
+        let mut parts = charges.describe(&shown);
+        parts.truncate(CAUSES_MAX);
+        let mut remedy = "delete records or topics".to_owned();
+        if !charges.holds.is_empty() {
+            remedy += ", advance or delete the holders";
+        }
+        if charges.table_bytes > 0 {
+            remedy += ", drop tables or let their rows expire";
+        }
+        parts.push(remedy);
+        parts.join("; ")
+    }
+
+    /// Reads the tables and holds of the namespaces that are at their limit. A leader of an earlier release has none.
+    async fn follow_charges(&self, stored_bytes: &BTreeMap<Arc<str>, u64>) {
+        let limit = NamespaceLimit::Hard(NamespaceMeasure::StoredBytes);
+        let is_full = |(name, stored): &(&Arc<str>, &u64)| {
+            let max =
+                NamespaceName::new(name).ok().and_then(|name| self.namespace_limit(&name, limit));
+            max.is_some_and(|max| **stored >= max)
+        };
+        let full: Vec<_> =
+            stored_bytes.iter().filter(is_full).map(|(name, _)| name.clone()).collect();
+        let mut charges = ChargesByNamespace::new();
+        if !full.is_empty() {
+            let asked = self.context.control.ask(queries::storage_charges(Some(full)));
+            let Ok(Ok(answer)) = timeout(REPORT_INTERVAL, asked).await else { return };
+            charges = answer;
+        }
+        *self.traffic.namespaces.charges.lock() = charges;
     }
 
     /// Checks that a caller may raise the guarantees of a topic from the configs `before` to those `after`.
@@ -197,6 +241,8 @@ impl Service {
             let asked = self.context.control.ask(queries::report_namespaces(report));
             if let Ok(Ok(grants)) = timeout(RATE_GRANT_LIFE, asked).await {
                 self.quotas.rates.grant(&grants.rates);
+                // First, so that the first refusal already names its cause.
+                Box::pin(self.follow_charges(&grants.stored_bytes)).await;
                 *holdings.granted.lock() = grants;
             }
             delay(REPORT_INTERVAL).await;

@@ -16,6 +16,31 @@ pub(super) fn work_owners(tables: &SecuritySnapshot) -> impl Iterator<Item = &Wo
     tables.letter_groups().filter_map(|id| tables.group_configs(id)?.letter_owner.as_ref())
 }
 
+/// The address from which an owner has ordered its work.
+///
+/// # Errors
+/// When the owner is deleted or revoked.
+pub(super) fn owner_address(
+    tables: &SecuritySnapshot,
+    owner: &WorkOwner,
+) -> Result<SocketAddr, ServiceError> {
+    let principal = &owner.principal.at_home();
+    let ended = |state: &str| {
+        let shown = owner.principal.local();
+        let message =
+            format!("its owner {shown} is {state}; configure it again to become the owner");
+        ServiceError::new(Kind::ClusterDenied, message)
+    };
+    if owner.is_stored_user && tables.credentials_of(principal.name()).next().is_none() {
+        return Err(ended("deleted"));
+    }
+    if tables.revoked(principal) > owner.revoked {
+        return Err(ended("revoked, or was deleted"));
+    }
+    let host = owner.host.parse().map_err(|_| ended("without an address"))?;
+    Ok(SocketAddr::new(host, 0))
+}
+
 impl Service {
     /// The caller as the owner of work that it orders now.
     pub fn work_owner(&self, caller: &Caller) -> WorkOwner {
@@ -49,21 +74,8 @@ impl Service {
     /// When the owner or its namespace is deleted, or the owner is revoked.
     pub fn caller_for(&self, owner: &WorkOwner, task: &str) -> Result<Caller, ServiceError> {
         let tables = self.security.store.snapshot().ok_or(Kind::TimedOut)?;
-        let principal = &owner.principal.at_home();
-        let ended = |state: &str| {
-            let shown = owner.principal.local();
-            let message =
-                format!("its owner {shown} is {state}; configure it again to become the owner");
-            ServiceError::new(Kind::ClusterDenied, message)
-        };
-        if owner.is_stored_user && tables.credentials_of(principal.name()).next().is_none() {
-            return Err(ended("deleted"));
-        }
-        if tables.revoked(principal) > owner.revoked {
-            return Err(ended("revoked, or was deleted"));
-        }
-        let host = owner.host.parse().map_err(|_| ended("without an address"))?;
-        let caller = self.local_caller(principal.clone(), SocketAddr::new(host, 0), task);
+        let address = owner_address(&tables, owner)?;
+        let caller = self.local_caller(owner.principal.at_home(), address, task);
         let mut caller = Caller { groups: owner.groups.clone(), ..caller };
         match owner.principal.is_visitor() {
             true => self

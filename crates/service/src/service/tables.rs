@@ -4,19 +4,20 @@
 
 use std::collections::BTreeMap;
 
-use ottla_control_api::topic_configs::{TABLE_MODE, TableMode};
+use ottla_control_api::topic_configs::{TABLE_MODE, TableMode, TopicWork};
 use ottla_control_api::topic_configs::{TABLE_RETENTION, TABLE_SNAPSHOTS};
-use ottla_control_api::{TableRecord, table_lag};
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{DeletedTopicLoss, TableRecord, table_lag};
 use ottla_env::compiled_once;
 use ottla_format::command::{DocumentRange, DocumentRefusal};
 use ottla_format::hold::RecordHold;
-use ottla_model::{AclOperation, AppliedIndex, ResourceType, TopicId, TopicName};
+use ottla_model::{AclOperation, AppliedIndex, Principal, ResourceType, TopicId, TopicName};
 
 use super::configs::{ConfigResource, OtherConfigs, ResourceKind};
 use super::documents::{DocumentCommitError, DocumentTransaction};
 use super::{Caller, ConfigEdit, EditKind, Service, ServiceError, ServiceErrorKind as Kind};
 
-/// The attempts of a drop. Each report of the table's writer can fail one.
+/// The attempts of a change of a table's document. Each report of the table's writer can fail one.
 const DROP_ATTEMPTS_MAX: usize = 10;
 
 /// A table, or a topic that is about to get one.
@@ -30,6 +31,8 @@ pub struct DescribedTable {
     pub record: Option<TableRecord>,
     /// The decided offsets that it lacks.
     pub lag_records: u64,
+    /// The user whose rights and quotas it has; `None` without a mode, and for a table from before tables had owners.
+    pub owner: Option<Principal>,
 }
 
 impl Service {
@@ -159,6 +162,66 @@ impl Service {
         Err(ServiceError::fixed(Kind::TimedOut, "the table keeps changing: repeat the drop"))
     }
 
+    /// The offsets that the table of a topic would miss if the topic were deleted now. `None` without a table, or if the
+    /// control plane does not answer: that prevents no deletion.
+    pub(super) async fn table_backlog(
+        &self,
+        caller: &Caller,
+        topic: &TopicInfo,
+    ) -> Option<DeletedTopicLoss> {
+        TableMode::of(&topic.configs)?;
+        let key = DocumentRange::Key(RecordHold::key(topic.id, RecordHold::OF_TABLE));
+        let stored = self.documents(caller).read(vec![key]).await.ok()?.concat().pop();
+        let surveyed = self.context.control.survey_topics(topic.id, 1).await.ok()?.pop();
+        let partitions = surveyed.filter(|found| found.id == topic.id)?.partitions;
+        let bounds = || partitions.iter().map(|(bounds, _)| *bounds);
+        let ends = bounds().map(|bounds| bounds.last_stable.0.max(0).unsigned_abs());
+        let end = ends.fold(0, u64::saturating_add);
+        let hold = stored.map(|entry| RecordHold::decode(&entry.value));
+        let missed = match hold {
+            // Records that were trimmed ahead of the table count too. A mirror begins at any offset.
+            Some(hold) if !topic.settings.is_mirrored => {
+                let nexts = hold.offsets.iter().map(|next| next.0.unsigned_abs());
+                nexts.fold(end, u64::saturating_sub)
+            }
+            hold => table_lag(&hold.unwrap_or_default(), bounds()),
+        };
+        Some(DeletedTopicLoss { topic: topic.id, end, missed, missed_earlier: 0 })
+    }
+
+    /// Stores that backlog in the table's document, after the deletion of its topic.
+    pub(super) async fn note_table_loss(
+        &self,
+        caller: &Caller,
+        name: &TopicName,
+        backlog: DeletedTopicLoss,
+    ) {
+        for _ in 0..DROP_ATTEMPTS_MAX {
+            let mut documents = self.documents(caller);
+            let Ok(found) = self.read_table(&mut documents, name).await else { break };
+            let Some(mut record) = found.filter(|_| backlog.missed > 0) else { return };
+            let earlier = record.status.deleted_topic;
+            if earlier.is_some_and(|earlier| earlier.topic == backlog.topic) {
+                return;
+            }
+            let missed_earlier = earlier.map_or(0, DeletedTopicLoss::total);
+            record.status.deleted_topic = Some(DeletedTopicLoss { missed_earlier, ..backlog });
+            // The table's writer computes the exact sum in its next turn.
+            record.status.missed_records =
+                record.status.missed_records.saturating_add(backlog.missed);
+            documents.write(record.key(), Some(record.encode()));
+            match documents.commit().await {
+                Ok(_) => return,
+                Err(DocumentCommitError::Refused(DocumentRefusal::Conflict)) => {}
+                Err(_) => break,
+            }
+        }
+        tracing::warn!(
+            table = %name, missed = backlog.missed,
+            "a topic was deleted before its table had all records, and their number cannot be stored"
+        );
+    }
+
     /// Reads the document of a table, and waits until the view is as new.
     async fn read_table(
         &self,
@@ -188,11 +251,14 @@ impl Service {
         let mut holds = self.documents(caller).read(keys).await?.into_iter();
         let mut described = Vec::new();
         for ((name, record), topic) in tables.into_iter().zip(topics) {
-            let mut table = DescribedTable { name, mode: None, record, lag_records: 0 };
+            let mut table =
+                DescribedTable { name, mode: None, record, lag_records: 0, owner: None };
             if let Some(topic) = topic {
                 let stored = holds.next().and_then(|mut found| found.pop());
                 let hold = stored.map(|entry| RecordHold::decode(&entry.value));
                 table.mode = TableMode::of(&topic.configs);
+                let owner = TopicWork::Table.owner(&topic.configs).ok().flatten();
+                table.owner = owner.map(|owner| owner.user.principal.local());
                 table.lag_records = self.lag_behind(topic.id, &hold.unwrap_or_default()).await?;
             }
             described.push(table);

@@ -7,7 +7,7 @@ use ottla_control_api::JobSummary;
 use ottla_control_api::names::NameScope;
 use ottla_control_api::security::{
     DelegationToken, ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecurityRefusal,
-    SecuritySnapshot,
+    SecuritySnapshot, WorkOwner,
 };
 use ottla_env::compiled_once;
 use ottla_model::{AclOperation, NamespaceName, Principal, ResourceType, ScramMechanism};
@@ -84,8 +84,9 @@ impl Service {
             replaced.contains(&token.owner) || replaced.contains(&token.requester)
         };
         let jobs = self.stored_jobs().await?;
-        let namesakes = namesakes_of_owners(&tables, &jobs, &accepted);
-        accepted.extend(self.revocations(&tables, &Vec::from_iter(namesakes)));
+        let of_topics = self.owners_of_topics(caller);
+        let namesakes = namesakes_of_owners(&tables, &jobs, &of_topics, &accepted);
+        accepted.extend(self.revocations(&tables, &Vec::from_iter(&namesakes)));
         self.remove_tokens(caller, is_ended).await?;
         let outcomes =
             self.change_security(access.caller(), accepted).await.into_iter().zip(audits);
@@ -150,22 +151,24 @@ impl Service {
 }
 
 /// The new users that have the name of a deleted owner of background work. A revocation keeps that work from them.
-fn namesakes_of_owners<'a>(
-    tables: &'a SecuritySnapshot,
-    jobs: &'a [JobSummary],
+fn namesakes_of_owners(
+    tables: &SecuritySnapshot,
+    jobs: &[JobSummary],
+    of_topics: &[WorkOwner],
     changes: &[SecurityChange],
-) -> BTreeSet<&'a Principal> {
+) -> BTreeSet<Principal> {
     let stored = changes.iter().filter_map(|change| match change {
         SecurityChange::Put(SecurityEntry::Credential { user, .. }) => Some(&**user),
         _ => None,
     });
     let new: BTreeSet<&str> =
         stored.filter(|user| tables.credentials_of(user).next().is_none()).collect();
-    let owners = work_owners(tables).filter(|owner| owner.is_stored_user);
+    let owners = work_owners(tables).chain(of_topics).filter(|owner| owner.is_stored_user);
     let of_jobs = jobs.iter().filter_map(|job| job.stored_user.as_ref());
     owners
         .map(|owner| &owner.principal)
         .chain(of_jobs)
+        .map(Principal::at_home)
         .filter(|user| new.contains(user.name()))
         .collect()
 }

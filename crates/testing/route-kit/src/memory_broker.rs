@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use async_trait::async_trait;
 use bytes::Bytes;
+use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_env::{Clock, Random};
 use ottla_http_server::{HttpApi, PipedApi};
 use ottla_model::{ClusterId, Principal};
@@ -35,7 +36,21 @@ impl MemoryBroker {
 
     /// Starts a new cluster.
     pub async fn start() -> Result<Self> {
+        Self::start_with(None).await
+    }
+
+    /// Starts a new cluster with authorization, in which [`Self::caller`] is a super user.
+    pub async fn start_authorizing() -> Result<Self> {
+        let super_users = [Principal::anonymous()].into();
+        Self::start_with(Some(AuthorizerOptions { super_users, ..Default::default() })).await
+    }
+
+    async fn start_with(authorization: Option<AuthorizerOptions>) -> Result<Self> {
         let metrics = Metrics::new();
+        let mut security = BrokerSecurity::default();
+        security.authorizer = authorization.map(|options| {
+            Arc::new(Authorizer::new(options, security.store.subscribe(), &metrics))
+        });
         let store = ottla_object_io::memory();
         let control = Arc::new(MemoryControl::default());
         let parts = BrokerParts {
@@ -48,7 +63,7 @@ impl MemoryBroker {
             clock: Clock::system(),
             random: Random::seeded(1),
             metrics,
-            security: BrokerSecurity::default(),
+            security,
         };
         tokio::spawn(parts.security.store.follow(parts.control.clone(), Random::seeded(2)));
         let registered = Box::pin(RegisteredService::new(BrokerOptions::default(), parts)).await?;

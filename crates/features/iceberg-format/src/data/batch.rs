@@ -221,6 +221,11 @@ impl RowBatch {
         self.buffered_bytes + self.partitions.len() * overhead
     }
 
+    /// The files that a flush would write now.
+    pub fn pending_files(&self) -> usize {
+        self.partitions.len()
+    }
+
     /// All rows so far, with the flushed ones.
     pub fn rows(&self) -> u64 {
         self.rows

@@ -34,6 +34,15 @@ struct IdlePlan {
     was_quiet: bool,
 }
 
+/// The terms of the merges of one step.
+#[derive(Clone, Copy)]
+struct MergeStep {
+    limits: TierLimits,
+    is_quiet: bool,
+    /// No further merge begins after this time.
+    until_ms: i64,
+}
+
 /// Files that may be merged with each other.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct MergeableSet {
@@ -87,7 +96,9 @@ impl IcebergTable {
         memory.idle = None;
         let manifests = self.manifests().await?;
         let sets = self.small_files(&manifests, terms, limits, memory).await?;
-        let plan = self.merge_sets(&manifests, sets, limits, is_quiet, memory).await?;
+        let step_ms = i64::try_from(terms.step_time.as_millis()).unwrap_or(i64::MAX);
+        let step = MergeStep { limits, is_quiet, until_ms: now_ms.saturating_add(step_ms) };
+        let plan = self.merge_sets(&manifests, sets, step, memory).await?;
         if plan.added.is_empty() {
             memory.idle = Some(IdlePlan { files: totals.files, limits, was_quiet: is_quiet });
             return Ok(false);
@@ -160,8 +171,7 @@ impl IcebergTable {
         &self,
         manifests: &[ListedManifest],
         sets: BTreeMap<MergeableSet, Vec<SmallFile>>,
-        limits: TierLimits,
-        is_quiet: bool,
+        MergeStep { limits, is_quiet, until_ms }: MergeStep,
         memory: &mut MergingMemory,
     ) -> IcebergResult<SnapshotPlan> {
         let quiet_before = self.metadata().last_sequence_number.saturating_sub(QUIET_COMMITS);
@@ -191,6 +201,7 @@ impl IcebergTable {
                 if bytes >= limits.target_bytes
                     || plan.removed.len() >= STEP_FILES_MAX
                     || rewritten_entries >= REWRITTEN_ENTRIES_MAX
+                    || self.clock.now().0 >= until_ms
                 {
                     return Ok(plan);
                 }

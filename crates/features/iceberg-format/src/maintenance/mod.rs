@@ -31,6 +31,8 @@ pub struct MaintenanceTerms {
     pub target_file_bytes: u64,
     /// The memory of a merge. Merged files have at most a third of it.
     pub memory_bytes: usize,
+    /// A step begins no further merge after this time.
+    pub step_time: Duration,
 }
 
 /// A file leaves the table once all its values in a column are before a time.

@@ -127,6 +127,7 @@ fn terms() -> MaintenanceTerms {
         file_grace: Duration::from_millis(GRACE_MS as u64),
         target_file_bytes: 64 << 20,
         memory_bytes: 256 << 20,
+        step_time: Duration::from_secs(3_600),
     }
 }
 

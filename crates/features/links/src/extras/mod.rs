@@ -57,7 +57,7 @@ impl ExtraKind {
 #[derive(Clone, Copy)]
 pub struct ExtrasTarget<'a> {
     pub link: &'a str,
-    /// The service with its authorizer, without which it changes no ACL.
+    /// The service with its authorizer. The link copies only what its owner could change by hand.
     pub service: &'a Service,
     pub mirrors: &'a MirrorService,
 }

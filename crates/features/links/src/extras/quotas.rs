@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kafka_protocol::messages::DescribeClientQuotasRequest;
 use ottla_control_api::security::{QuotaEntity, QuotaKind};
-use ottla_model::{NamespaceName, printable};
+use ottla_model::{AclOperation, NamespaceName, printable};
 use ottla_service::security::quotas::entities;
 use ottla_service::{QuotaAlteration, ServiceError};
 
@@ -18,7 +18,9 @@ type QuotaKey = (QuotaEntity, QuotaKind);
 
 /// One round. Returns a line for each quota that cannot be copied.
 pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkResult<Vec<String>> {
-    let (service, caller) = target.mirrors.unrestricted();
+    let service = target.service;
+    let caller = target.mirrors.unrestricted().1;
+    require_quota_rights(target)?;
     let ledger = CopyLedger::<QuotaKey, f64>::open(target, "quota").await?;
     let (wanted, mut problems) = read(source).await?;
     let mut here = BTreeMap::new();
@@ -44,6 +46,15 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
         }
     }
     Ok(problems)
+}
+
+/// Fails unless the link's owner could read and change the quotas by hand.
+fn require_quota_rights(target: ExtrasTarget<'_>) -> LinkResult<()> {
+    let caller = target.mirrors.unrestricted().1;
+    let right = AclOperation::AlterConfigs;
+    target.service.access(caller).cluster(right).map_err(|_| {
+        LinkError::invalid(format!("{} lacks {right} on this cluster: grant it", caller.principal))
+    })
 }
 
 /// The quotas of the source, and a line for each that Ottla refuses.

@@ -391,7 +391,10 @@ impl<'a> Copier<'a> {
             .iter()
             .map(|one| (one.partition, one.last_offset().plus(1)))
             .collect();
-        if self.shared.mirrors()?.append(append).await? {
+        let mirrors = self.shared.mirrors()?;
+        let admitted = mirrors.admit_copies(&append, || self.progress.note());
+        admitted.await.map_err(LinkError::from)?;
+        if mirrors.append(append).await? {
             for (id, end) in ends {
                 self.partitions.entry(id).and_modify(|partition| partition.committed = end);
             }

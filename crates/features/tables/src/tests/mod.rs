@@ -1,7 +1,9 @@
 //! The job and the catalog, on a broker in memory. The end-to-end suites read the files with real engines.
 
+mod budgets;
 mod catalog;
 mod job;
+mod owners;
 
 use std::time::Duration;
 
@@ -12,7 +14,9 @@ use ottla_object_io::{S3Options, StoreUrl};
 use ottla_route_kit::MemoryBroker;
 use ottla_route_kit::api_client::ApiClient;
 use ottla_route_kit::wait::{SOON, Wait};
+use ottla_service::{BrokerSecurity, WorkAuthority};
 use ottla_storage::budget::MemoryScale;
+use ottla_telemetry::Metrics;
 use ottla_test_kit::job_host;
 
 use crate::api::TableReport;
@@ -31,11 +35,14 @@ async fn create_table(broker: &MemoryBroker, name: &str, mode: &str) -> Result<(
     broker.create_topic(name, 1, &configs).await
 }
 
-/// Writes tables until the tasks are dropped.
+/// Writes tables until the tasks are dropped, as a node without a broker and without settings of security.
 fn start_compactor(broker: &MemoryBroker) -> [StoppableTask; 2] {
     let control = broker.control();
+    let store = broker.service().security().store.clone();
+    let security = BrokerSecurity { store, ..BrokerSecurity::default() };
     let parts = TableJobParts {
         control: control.clone(),
+        authority: WorkAuthority::without_broker(security, &Metrics::new()),
         store: broker.store(),
         store_url: StoreUrl::Memory,
         cluster: MemoryBroker::CLUSTER,

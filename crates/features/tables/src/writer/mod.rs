@@ -1,46 +1,66 @@
 //! The turns of one table. Each opens the table anew, so an idle one costs little memory, and a failure needs no repair.
+//!
+//! A turn appends, stores the hold, and then does one piece of maintenance. If the append has used the time of the turn, the
+//! maintenance gets the next turn instead. A table that may not read its topic is still maintained, so its rows expire.
 
 mod append;
+mod open;
+mod report;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::TableRecord;
-use ottla_control_api::topic_configs::{
-    TABLE_LAG, TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode, number,
-};
+use ottla_control_api::topic_configs::{TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode, number};
 use ottla_control_api::view::TopicInfo;
-use ottla_format::command::{DocumentRange, DocumentRefusal};
 use ottla_format::hold::RecordHold;
 use ottla_iceberg_format::{
     IcebergError, IcebergErrorKind, IcebergResult, IcebergTable, MaintenanceMemory,
-    MaintenanceTerms, RowExpiry,
+    MaintenanceTerms, RowExpiry, TableFiles as _,
 };
-use ottla_jobs::JobProgress;
-use ottla_model::{Offset, TimestampMs};
-use ottla_service::{DocumentCommitError, DocumentTransaction};
-use ottla_storage::view::View;
+use ottla_jobs::{JobMemoryAccount, JobReservation};
 use tokio::time::Instant;
 
-use self::append::TableAppend;
-use crate::folder::TableRole;
+use self::append::{AppendEnd, AppendedRows, TableAppend};
+use self::open::OpenTables;
+pub use self::report::commit_documents;
+use self::report::count_restores;
+use self::schedule::TurnSchedule;
+use crate::folder::TableFolder;
 use crate::limits::{
-    BACK_OFF, ERROR_SNAPSHOTS_MAX, IDLE_MAINTENANCE_INTERVAL, MERGE_BYTES, REASON_BYTES_MAX,
-    SNAPSHOT_AGE_MS_MAX, TARGET_FILE_BYTES,
+    APPEND_TIME_MAX, BACK_OFF, BUFFER_BYTES, DENIED_SCHEMA_PAUSE, ERROR_SNAPSHOTS_MAX, FETCH_BYTES,
+    IDLE_MAINTENANCE_INTERVAL, MAINTENANCE_TIME_MAX, MERGE_BYTES, OVERDUE_TIME, PROBLEMS_MAX,
+    REASON_BYTES_MAX, SCATTERED_PAUSE, SCATTERED_ROWS_PER_FILE, SNAPSHOT_AGE_MS_MAX,
+    TARGET_FILE_BYTES, TURN_FILES, TURN_MEMORY_BYTES_MIN, TURN_TIME,
 };
 use crate::mirrored::SchemaWait;
 use crate::node::{TableNode, TopicReadPath};
+use crate::permit::Refusal;
 use crate::positions::TablePositions;
-use crate::rejected::{ListedErrors, error_columns};
-use crate::rows::{TIMESTAMP, first_columns};
+use crate::rejected::ListedErrors;
+use crate::rows::TIMESTAMP;
+use crate::turns::within;
+use crate::usage::TableUsage;
 
 /// The surroundings of one turn.
 #[derive(Clone, Copy)]
 pub struct TableTurn<'a> {
     pub node: &'a TableNode,
     pub source: &'a TopicReadPath,
-    pub progress: &'a JobProgress,
+    /// The share of the table's namespace in the memory of the node's jobs.
+    pub memory: &'a JobMemoryAccount,
+}
+
+impl TableTurn<'_> {
+    /// Reserves this much memory, or less while other jobs need theirs.
+    async fn reserve(self, wanted: usize) -> JobReservation {
+        let soon = self.memory.portion().max(TURN_MEMORY_BYTES_MIN).min(wanted);
+        let mut reservation = self.memory.reserve(soon).await;
+        reservation.grow_up_to(wanted);
+        reservation
+    }
 }
 
 /// All that a lane remembers of a table.
@@ -49,134 +69,229 @@ pub struct TableWriter {
     record: TableRecord,
     /// As of the last turn; `None` before the first.
     positions: Option<TablePositions>,
-    /// The positions that its hold has.
-    held: Option<TablePositions>,
-    /// The time of the last look for new records.
-    looked_at: Instant,
-    /// The time of the next turn without new records.
-    due: Instant,
-    /// The pause after the last turn, if that has failed.
-    back_off: Option<Duration>,
-    /// Whether the next turn appends: a look has found records, or the last turn has left some.
-    has_backlog: bool,
+    /// The missed offsets of those positions, with the ones that were deleted ahead of them.
+    known_missed: u64,
+    /// The hold of the last report; `None` before the first.
+    held: Option<Option<RecordHold>>,
+    usage: Arc<TableUsage>,
+    schedule: TurnSchedule,
+    /// The reason why it may not read its topic.
+    denial: Option<String>,
+    /// The reason why it may not read the schema of its next record.
+    schema_denial: Option<String>,
     schema_wait: SchemaWait,
     rows_maintenance: MaintenanceMemory,
     errors_maintenance: MaintenanceMemory,
 }
 
-/// The two tables of a topic, during a turn.
-struct OpenTables {
-    rows: IcebergTable,
-    /// `None` until this turn needs it.
-    errors: Option<IcebergTable>,
+fn shortened(reason: &str) -> String {
+    reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned()
 }
 
 impl TableWriter {
     pub fn new(record: TableRecord) -> Self {
         Self {
+            usage: Arc::new(TableUsage::new(record.stored_bytes())),
             record,
             positions: None,
+            known_missed: 0,
             held: None,
-            looked_at: Instant::now(),
-            due: Instant::now(),
-            back_off: None,
-            has_backlog: true,
+            schedule: TurnSchedule::default(),
+            denial: None,
+            schema_denial: None,
             schema_wait: SchemaWait::default(),
             rows_maintenance: MaintenanceMemory::default(),
             errors_maintenance: MaintenanceMemory::default(),
         }
     }
 
-    /// Looks for new records after three quarters of the lag. The rest is for their commit.
-    pub async fn is_due(&mut self, node: &TableNode, view: &View) -> bool {
-        let topic = view.topic_by_name(&self.record.name);
-        let topic = topic.filter(|topic| TableMode::of(&topic.configs).is_some());
-        let Some(topic) = topic.filter(|_| self.back_off.is_none()) else {
-            return Instant::now() >= self.due;
-        };
-        let lag = Duration::from_millis(number(&topic.configs, TABLE_LAG).max(0).unsigned_abs());
-        let positions = self.positions.as_ref().filter(|positions| positions.topic == topic.id);
-        self.has_backlog |= positions.is_none();
-        if let Some(positions) = positions.filter(|_| self.looked_at.elapsed() >= lag / 4 * 3) {
-            let asked = Instant::now();
-            let Ok(bounds) = node.bounds(topic.id).await else { return false };
-            let nexts = positions.offsets.iter().copied().chain(std::iter::repeat(Offset::ZERO));
-            self.has_backlog |=
-                bounds.iter().zip(nexts).any(|(bounds, next)| next != bounds.last_stable);
-            self.looked_at = asked;
+    pub fn record(&self) -> &TableRecord {
+        &self.record
+    }
+
+    /// Takes the stored document. A broker changes it when it deletes the topic.
+    pub fn notice(&mut self, stored: TableRecord) {
+        if stored.status.deleted_topic != self.record.status.deleted_topic {
+            self.record = stored;
+            self.schedule.due = Instant::now();
         }
-        self.has_backlog || Instant::now() >= self.due
     }
 
     pub async fn take_turn(&mut self, turn: TableTurn<'_>) {
         let mut record = self.record.clone();
         let result = Box::pin(self.work(turn, &mut record)).await;
+        let back_off = self.schedule.back_off;
         let pause = match &result {
             Ok(true) => Duration::ZERO,
             Ok(false) => IDLE_MAINTENANCE_INTERVAL.min(turn.node.parts.file_grace),
-            Err(_) => self.back_off.map_or(BACK_OFF[0], |pause| (pause * 2).min(BACK_OFF[1])),
+            Err(_) => back_off.map_or(BACK_OFF[0], |pause| (pause * 2).min(BACK_OFF[1])),
         };
         // A single failure is usually a rival's commit, or a request that the next turn repeats.
-        let lasts = |error: &IcebergError| {
-            self.back_off.is_some() || error.kind == IcebergErrorKind::Invalid
-        };
+        let lasts =
+            |error: &IcebergError| back_off.is_some() || error.kind == IcebergErrorKind::Invalid;
         record.status.failure = match result.as_ref().err() {
             Some(error) if lasts(error) => {
                 tracing::warn!(table = %record.name, %error, "cannot write a table; retrying");
-                Some(
-                    error.message[..error.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned(),
-                )
+                Some(shortened(&error.message))
             }
             Some(_) => record.status.failure,
-            None => None,
+            None => self.refusal(),
         };
-        self.back_off = result.is_err().then_some(pause);
-        self.due = Instant::now() + pause;
-        if let Err(error) = self.report(turn.node, record).await {
+        self.schedule.back_off = result.is_err().then_some(pause);
+        self.schedule.due = Instant::now() + pause;
+        if let Err(error) = self.report(turn, record).await {
             tracing::debug!(%error, "cannot store the status of a table");
-            self.due = self.due.min(Instant::now() + BACK_OFF[0]);
+            self.schedule.due = self.schedule.due.min(Instant::now() + BACK_OFF[0]);
         }
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.denial.as_deref().or(self.schema_denial.as_deref()).map(shortened)
     }
 
     /// Appends the due records, and does one piece of maintenance. Returns whether more is due.
     async fn work(&mut self, turn: TableTurn<'_>, record: &mut TableRecord) -> IcebergResult<bool> {
+        let began = Instant::now();
         let topic = turn.source.view.topic_by_name(&record.name);
-        let mode = topic.as_ref().and_then(|topic| TableMode::of(&topic.configs));
-        let written = topic.clone().zip(mode);
-        let losses = read_record(&mut turn.node.documents(), record).await?;
-        let Some(mut tables) = OpenTables::open(turn.node, record, written.as_ref()).await? else {
-            return Ok(false);
+        let topic = topic.as_deref();
+        let opened =
+            within(APPEND_TIME_MAX, Box::pin(self.open_and_append(turn, record, topic))).await;
+        if began.elapsed() >= OVERDUE_TIME {
+            self.schedule.files_max = (self.schedule.files_max / 2).max(TURN_FILES.min);
+        }
+        let Some(mut tables) = opened? else { return Ok(false) };
+        // The hold moves before the maintenance, which can take long.
+        record.status.failure = self.refusal();
+        self.report(turn, record.clone()).await?;
+        *record = self.record.clone();
+        let was_owed = std::mem::take(&mut self.schedule.owes_maintenance);
+        if !was_owed && began.elapsed() >= TURN_TIME {
+            self.schedule.owes_maintenance = true;
+            return Ok(true);
+        }
+        let maintenance = Box::pin(self.maintain(turn, &mut tables, topic));
+        let has_more = within(MAINTENANCE_TIME_MAX, maintenance).await?;
+        tables.note_totals(record)?;
+        Ok(has_more)
+    }
+
+    async fn open_and_append(
+        &mut self,
+        turn: TableTurn<'_>,
+        record: &mut TableRecord,
+        topic: Option<&TopicInfo>,
+    ) -> IcebergResult<Option<OpenTables>> {
+        let written = topic.and_then(|topic| Some((topic, TableMode::of(&topic.configs)?)));
+        self.check_permit(turn.node, written.map(|(topic, _)| topic)).await?;
+        let restores = count_restores(turn, record).await?;
+        let Some(mut tables) = OpenTables::open(turn.node, record, &self.usage, written).await?
+        else {
+            return Ok(None);
         };
         tables.append_errors(turn.node, record).await?;
-        if let Some((topic, mode)) = written {
-            self.positions = Some(TablePositions::of(&tables.rows, &topic)?);
-            if self.has_backlog {
-                let append = TableAppend { turn, record, topic: &topic, mode, losses };
-                let appended = append.run(&mut tables, &mut self.schema_wait).await?;
-                self.positions = Some(appended.positions);
-                self.has_backlog = appended.has_backlog;
-                if let Some(problems) = appended.problems {
-                    record.status.problems = problems;
+        tables.note_totals(record)?;
+        let Some((topic, mode)) = written else {
+            self.positions = TablePositions::stored(&tables.rows).ok();
+            return Ok(Some(tables));
+        };
+        self.note_positions(TablePositions::of(&tables.rows, topic)?);
+        let schedule = &self.schedule;
+        let may_append = self.denial.is_none() && Instant::now() >= schedule.appends_from;
+        if schedule.has_backlog && may_append && !schedule.owes_maintenance {
+            let wanted = FETCH_BYTES + 2 * BUFFER_BYTES.at(turn.node.parts.memory);
+            let mut memory = turn.reserve(wanted).await;
+            let files_max = schedule.files_max;
+            let append = TableAppend { turn, record, topic, mode, restores, files_max };
+            let began = Instant::now();
+            let appended = append.run(&mut tables, &mut self.schema_wait, &mut memory).await?;
+            self.note_append(appended, began.elapsed(), record);
+            tables.append_errors(turn.node, record).await?;
+            tables.note_totals(record)?;
+        }
+        Ok(Some(tables))
+    }
+
+    async fn check_permit(
+        &mut self,
+        node: &TableNode,
+        topic: Option<&TopicInfo>,
+    ) -> IcebergResult<()> {
+        let Some(topic) = topic else {
+            self.denial = None;
+            self.schema_denial = None;
+            return Ok(());
+        };
+        let mut permit = node.permit(topic).await;
+        if permit.is_err() && self.denial.is_none() {
+            // The owner or its right may be newer than this node's copy of the users and ACLs.
+            node.parts.authority.catch_up().await.map_err(IcebergError::unavailable)?;
+            permit = node.permit(topic).await;
+        }
+        let denial = match permit {
+            Ok(()) => None,
+            Err(Refusal::Denied(reason)) => Some(reason),
+            Err(Refusal::Unknown) => {
+                return Err(IcebergError::unavailable("the ACLs are not loaded"));
+            }
+        };
+        if let Some(reason) = denial.as_ref().filter(|_| denial != self.denial) {
+            tracing::warn!(table = %self.record.name, "a table gets no rows: {reason}");
+        }
+        self.denial = denial;
+        Ok(())
+    }
+
+    fn note_positions(&mut self, positions: TablePositions) {
+        if self.positions.as_ref().is_none_or(|known| known.topic != positions.topic) {
+            self.known_missed = 0;
+        }
+        self.positions = Some(positions);
+    }
+
+    /// Plans the next append by the end and the duration of this one.
+    fn note_append(&mut self, appended: AppendedRows, took: Duration, record: &mut TableRecord) {
+        let AppendedRows { positions, end, mut problems, rows, files } = appended;
+        self.note_positions(positions);
+        self.schema_denial = None;
+        let schedule = &mut self.schedule;
+        schedule.has_backlog = !matches!(end, AppendEnd::Complete | AppendEnd::AwaitsSchema);
+        schedule.is_throttled = matches!(end, AppendEnd::Throttled(_));
+        let mut pause = Duration::ZERO;
+        match end {
+            AppendEnd::Complete | AppendEnd::AwaitsSchema | AppendEnd::OutOfTime => {}
+            AppendEnd::Throttled(rest) => pause = rest,
+            AppendEnd::Denied(reason) => self.denial = Some(reason),
+            AppendEnd::SchemaDenied(reason) => {
+                self.schema_denial = Some(reason);
+                pause = DENIED_SCHEMA_PAUSE;
+            }
+            AppendEnd::OutOfFiles => {
+                if took < TURN_TIME / 2 {
+                    schedule.files_max = (schedule.files_max * 2).min(TURN_FILES.max);
                 }
-                tables.append_errors(turn.node, record).await?;
+                if rows < files as u64 * SCATTERED_ROWS_PER_FILE {
+                    pause = SCATTERED_PAUSE;
+                    let problem = "the table is slowed down, because its partitions have only a few rows each: use \
+                                   fewer partitions in ottla.iceberg.partition.spec, such as bucket(16, key)";
+                    problems.iter_mut().for_each(|problems| problems.insert(0, problem.to_owned()));
+                }
             }
         }
-        tables.note_totals(record);
-        // The hold moves before the maintenance, which can take long.
-        record.status.failure = None;
-        self.report(turn.node, record.clone()).await?;
-        let has_more = self.maintain(turn.node, &mut tables, topic.as_deref()).await?;
-        tables.note_totals(record);
-        Ok(has_more)
+        schedule.appends_from = Instant::now() + pause;
+        if let Some(problems) = problems {
+            record.status.problems =
+                problems.iter().take(PROBLEMS_MAX).map(|one| shortened(one)).collect();
+        }
     }
 
     /// The table of a deleted topic keeps all its rows.
     async fn maintain(
         &mut self,
-        node: &TableNode,
+        turn: TableTurn<'_>,
         tables: &mut OpenTables,
         topic: Option<&TopicInfo>,
     ) -> IcebergResult<bool> {
+        let node = turn.node;
         let no_configs = BTreeMap::new();
         let configs = topic.map_or(&no_configs, |topic| &topic.configs);
         let retention_ms = Some(number(configs, TABLE_RETENTION)).filter(|ms| *ms >= 0);
@@ -192,12 +307,14 @@ impl TableWriter {
             1 + snapshots.filter(|snapshot| snapshot.timestamp_ms > since_ms).count()
         };
         let snapshots_max = number(configs, TABLE_SNAPSHOTS).max(1) as usize;
+        let memory = turn.reserve(MERGE_BYTES.at(node.parts.memory)).await;
         let mut terms = MaintenanceTerms {
             snapshots_max: snapshots_max.min(current_since(&tables.rows)),
             expiry: retention_ms.map(expiry),
             file_grace: node.parts.file_grace,
             target_file_bytes: TARGET_FILE_BYTES,
-            memory_bytes: MERGE_BYTES.at(node.parts.memory),
+            memory_bytes: memory.bytes(),
+            step_time: TURN_TIME / 2,
         };
         let mut has_more = tables.rows.maintain(&terms, &mut self.rows_maintenance).await?;
         if ListedErrors::of(&tables.rows)?.number > 0 {
@@ -205,125 +322,10 @@ impl TableWriter {
             terms.snapshots_max = ERROR_SNAPSHOTS_MAX.min(current_since(errors));
             has_more |= errors.maintain(&terms, &mut self.errors_maintenance).await?;
         }
+        for (role, folder) in self.usage.unmeasured() {
+            let files = TableFolder::new(&node.parts.store, &self.record, role, Some(&self.usage));
+            files.list(folder).await?;
+        }
         Ok(has_more)
     }
-
-    /// Stores the status and the hold, if they have changed.
-    async fn report(&mut self, node: &TableNode, mut record: TableRecord) -> IcebergResult<()> {
-        if let Some(positions) = &self.positions {
-            record.topic = positions.topic;
-            record.status.missed_records = positions.missed;
-        }
-        if record == self.record && self.held == self.positions {
-            return Ok(());
-        }
-        let mut documents = node.documents();
-        read_record(&mut documents, &record).await?;
-        documents.write(record.key(), Some(record.encode()));
-        if self.record.topic != record.topic {
-            documents.write(RecordHold::key(self.record.topic, RecordHold::OF_TABLE), None);
-        }
-        if let Some(positions) = &self.positions {
-            let hold = RecordHold { offsets: positions.offsets.clone(), until: None };
-            documents
-                .write(RecordHold::key(record.topic, RecordHold::OF_TABLE), Some(hold.encode()));
-        }
-        commit_documents(documents).await?;
-        self.record = record;
-        self.held.clone_from(&self.positions);
-        Ok(())
-    }
-}
-
-impl OpenTables {
-    /// Creates the table of rows if a topic needs it.
-    async fn open(
-        node: &TableNode,
-        record: &TableRecord,
-        written: Option<&(Arc<TopicInfo>, TableMode)>,
-    ) -> IcebergResult<Option<Self>> {
-        let parts = || node.table_parts(record, TableRole::Rows);
-        let rows = match (IcebergTable::open(parts()?).await?, written) {
-            (Some(rows), _) => rows,
-            (None, _) if record.status.committed_at.is_some() => {
-                return Err(IcebergError::invalid(
-                    "another program has removed the table: drop it here too, and set its mode again",
-                ));
-            }
-            (None, Some((topic, mode))) => {
-                let bounds = node.bounds(topic.id).await?;
-                let offsets = bounds.iter().map(|bounds| bounds.log_start).collect();
-                let properties =
-                    TablePositions { topic: topic.id, offsets, missed: 0 }.properties();
-                IcebergTable::create(parts()?, &first_columns(*mode), properties).await?
-            }
-            (None, None) => return Ok(None),
-        };
-        Ok(Some(Self { rows, errors: None }))
-    }
-
-    async fn errors(
-        &mut self,
-        node: &TableNode,
-        record: &TableRecord,
-    ) -> IcebergResult<&mut IcebergTable> {
-        let parts = || node.table_parts(record, TableRole::Errors);
-        let open = match self.errors.take() {
-            None => IcebergTable::open(parts()?).await?,
-            open => open,
-        };
-        let errors = match open {
-            Some(errors) => errors,
-            None => IcebergTable::create(parts()?, &error_columns(), BTreeMap::new()).await?,
-        };
-        let errors = self.errors.insert(errors);
-        errors.keep_snapshots(ERROR_SNAPSHOTS_MAX);
-        Ok(errors)
-    }
-
-    /// Gives the error table the files that the last commit of rows has listed.
-    async fn append_errors(&mut self, node: &TableNode, record: &TableRecord) -> IcebergResult<()> {
-        let listed = ListedErrors::of(&self.rows)?;
-        if listed.files.is_empty() {
-            return Ok(());
-        }
-        listed.append_to(self.errors(node, record).await?).await
-    }
-
-    fn note_totals(&self, record: &mut TableRecord) {
-        let totals = self.rows.totals();
-        let status = &mut record.status;
-        status.rows = totals.rows;
-        status.files = totals.files;
-        status.bytes = totals.bytes;
-        status.committed_at = totals.last_commit_ms.map(TimestampMs);
-        status.error_rows =
-            self.errors.as_ref().map(|errors| errors.totals().rows).or(status.error_rows);
-    }
-}
-
-/// Fails unless a table still exists. Returns how often the cluster has given up the end of its log.
-async fn read_record(
-    documents: &mut DocumentTransaction<'_>,
-    record: &TableRecord,
-) -> IcebergResult<u32> {
-    let found = documents.read(vec![DocumentRange::Key(record.key())]).await;
-    let found = found.map_err(IcebergError::unavailable)?;
-    let stored = found.iter().flatten().find_map(|entry| TableRecord::decode(&entry.value));
-    match stored.is_some_and(|stored| stored.id == record.id) {
-        true => Ok(documents.losses()),
-        false => Err(IcebergError::conflict("the table is dropped")),
-    }
-}
-
-pub async fn commit_documents(mut documents: DocumentTransaction<'_>) -> IcebergResult<()> {
-    documents.commit().await.map(drop).map_err(|error| match error {
-        DocumentCommitError::Refused(DocumentRefusal::Conflict) => {
-            IcebergError::conflict("another node has changed the document of a table")
-        }
-        DocumentCommitError::Refused(DocumentRefusal::Full) => {
-            IcebergError::invalid("the documents are full: delete unused schemas permanently")
-        }
-        DocumentCommitError::Failed(error) => IcebergError::unavailable(error),
-    })
 }

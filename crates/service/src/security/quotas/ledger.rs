@@ -116,10 +116,17 @@ impl QuotaLedger {
         limits.map(|limit| limit.value()).reduce(f64::min)
     }
 
-    /// Charges bytes that were read for a client.
+    /// Charges bytes that were read for a client, also to its namespace's limit.
     pub fn charge_read(&self, caller: &Caller, bytes: usize) {
         if let Some(limit) = self.limit_of(caller, QuotaKind::ConsumerByteRate) {
             limit.charge(bytes as f64, Instant::now());
+        }
+        let plan = self.rates.plan();
+        if let Some(rate) =
+            plan.and_then(|plan| plan.limit_of(&caller.namespace(), RecordFlow::Fetch))
+        {
+            rate.account.limit().charge(bytes as f64, Instant::now());
+            rate.used.add(bytes);
         }
     }
 

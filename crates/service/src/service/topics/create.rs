@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::names::ClientTopic;
-use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
+use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED, TopicWork};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _};
 use ottla_env::{Random, compiled_once};
@@ -117,6 +117,7 @@ impl Service {
         if configs.contains_key(REPLICAS) {
             configs.insert(REPLICAS_DECLARED.to_owned(), true.to_string());
         }
+        Box::pin(self.own_new_topic(caller, &name, &mut configs)).await?;
         topic_configs::check_together(&configs).map_err(refuse)?;
         check_level(context, &configs).await?;
         self.check_topic_guarantees(caller, &Default::default(), &configs).await?;
@@ -271,7 +272,8 @@ async fn store(
 }
 
 fn audit(resolver: Resolver<'_>, command: &CreateTopic) -> AuditEntry {
-    let configs = command.configs.iter().map(|(name, value)| (name, Some(value)));
+    let shown = command.configs.iter().filter(|(name, _)| !TopicWork::is_hidden_config(name));
+    let configs = shown.map(|(name, value)| (name, Some(value)));
     let entry = resolver.access.of_stored().audit(
         "CreateTopics",
         ResourceType::Topic,

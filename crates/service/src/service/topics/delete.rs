@@ -90,6 +90,7 @@ impl Service {
         check_changeable(&topic)?;
         self.check_has_no_alias(resolver, &topic).await?;
         self.admit_mutation(resolver.access.caller(), topic.partitions)?;
+        let backlog = Box::pin(self.table_backlog(resolver.access.caller(), &topic)).await;
         let entry = resolver.access.audit("DeleteTopics", ResourceType::Topic, topic.name.as_str());
         let entry = entry.with("id", topic.id);
         let control = self.control_for(resolver.access.caller());
@@ -107,6 +108,10 @@ impl Service {
         };
         entry.finish(&deleted);
         deleted?;
+        if let Some(backlog) = backlog {
+            Box::pin(self.note_table_loss(resolver.access.caller(), topic.stored_name(), backlog))
+                .await;
+        }
         let gone = || context.view.topic(topic.id).is_none().then_some(());
         match wait_for(&context.view, deadline, gone).await {
             Some(()) => Ok(topic),

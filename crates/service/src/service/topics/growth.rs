@@ -1,5 +1,5 @@
-//! The operations of the job that adds partitions to topics under load. They act on behalf of the cluster, by stored
-//! names, and within the limits of a tenant.
+//! The operations of the job that adds partitions to topics under load. They use stored names, and stay within the limits
+//! of a tenant. A growth needs the rights and the quota with which the topic's owner could add the partitions by hand.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use ottla_control_api::PartitionBounds;
 use ottla_control_api::namespace_limits::{NamespaceLimit, NamespaceMeasure};
-use ottla_control_api::topic_configs::{GROWTH_MOVES_KEYS, GrowthPolicy};
+use ottla_control_api::security::QuotaKind;
+use ottla_control_api::topic_configs::{GROWTH_MOVES_KEYS, GrowthPolicy, TopicWork};
 use ottla_control_api::view::TopicInfo;
 use ottla_env::{compiled_once, spawn_blocking};
 use ottla_format::limits::PARTITIONS_MAX;
@@ -28,7 +29,7 @@ use crate::limits::{
     PARTITIONS_PER_TOPIC_MAX,
 };
 use crate::service::quotas::OPERATOR_PARTITIONS;
-use crate::service::{Service, is_internal};
+use crate::service::{Caller, Service, is_internal};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 const CLIENT_ID: &str = "ottla-growth";
@@ -42,7 +43,7 @@ pub struct KeyPosition {
     pub offset: Offset,
 }
 
-/// The operations of the job that adds partitions. They check no rights.
+/// The operations of the job that adds partitions.
 #[derive(Clone, Copy)]
 pub struct GrowthService<'a>(&'a Service);
 
@@ -96,6 +97,21 @@ impl GrowthService<'_> {
     pub fn policy(self, topic: &TopicInfo) -> Option<GrowthPolicy> {
         let settings = self.0.context.cluster.of_topic(topic);
         GrowthPolicy::of(&topic.configs).filter(|_| !settings.is_mirrored)
+    }
+
+    /// Checks that the owner of a topic's growth has ALTER on it, and room in its `controller_mutation_rate`. Returns that
+    /// owner; `None` for a policy from before policies had owners.
+    pub fn check_owner(self, topic: &TopicInfo) -> Result<Option<Caller>, ServiceError> {
+        let owner = self.0.work_authority().owner_of(TopicWork::Growth, topic, CLIENT_ID)?;
+        let Some(owner) = owner.map(|owner| owner.access().caller().clone()) else {
+            return Ok(None);
+        };
+        if !self.0.quotas.pause(&owner, QuotaKind::ControllerMutationRate).is_zero() {
+            let shown = owner.principal.local();
+            let message = format!("its owner {shown} has used up its controller_mutation_rate");
+            return Err(ServiceError::new(Kind::QuotaExceeded, message));
+        }
+        Ok(Some(owner))
     }
 
     /// Whether a topic is compacted. The defaults of all brokers can cause that after it has opted in.
@@ -228,6 +244,9 @@ impl GrowthService<'_> {
         });
         if !is_same {
             return Ok(false);
+        }
+        if let Some(owner) = self.check_owner(topic)? {
+            service.admit_mutation(&owner, total - topic.partitions)?;
         }
         let requested =
             NewPartitions { name: topic.name.as_str(), count: total, assignments: None };

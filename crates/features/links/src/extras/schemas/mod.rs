@@ -84,8 +84,8 @@ impl SchemaFollower {
     ) -> LinkResult<Vec<String>> {
         let source = self.source.clone().map_or_else(|| client_of(link), Ok)?;
         self.source = Some(source.clone());
-        let (service, caller) = target.mirrors.unrestricted();
-        let registry = Registry::new(service.clone());
+        let caller = target.mirrors.unrestricted().1;
+        let registry = Registry::new(target.service.clone());
         let names = SubjectNames { link: &link.name, prefix: &link.settings.prefix };
         let pair = RegistryPair { source: &source, here: registry.call(caller), names, target };
 
