@@ -196,6 +196,45 @@ async fn a_namespace_with_all_its_bytes_still_reads_commits_and_deletes() -> Res
 }
 
 #[tokio::test]
+async fn a_holder_pays_for_held_records_and_a_namespace_for_its_tables() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("limits-holds")?;
+    let cluster = LimitedNode::start(&scratch, &["stored.bytes=1KB"]).await?;
+    let LimitedNode { node, red } = &cluster;
+    node.ask("namespace create blue --limit soft.stored.bytes=1KB").await?;
+    node.ask("topic create orders --namespace red --partitions 1 --config retention.ms=1000")
+        .await?;
+    node.ask("alias create feed orders --from red --namespace blue").await?;
+    let file = scratch.path().join("audit.json");
+    let pipeline =
+        r#"{"pipelines": [{"name": "audit", "source": "feed", "stages": [{"name": "check"}]}]}"#;
+    std::fs::write(&file, pipeline)?;
+    node.ask(&format!("apply --namespace blue -f {}", file.display())).await?;
+    node.ask("pipeline pause audit --namespace blue").await?;
+
+    until_produce(red, |answer| answer.code == POLICY_VIOLATION).await?;
+    let holder = "the hold of transactional id pipeline.audit.engine keeps";
+    cluster
+        .until_shown("doctor", &["namespace blue exceeds", holder, "of topic red/orders"])
+        .await?;
+    until_produce(red, |answer| answer.code == 0).await?;
+    let mut client = RawClient::connect(red).await?;
+    ensure!(topic::log_start(&mut client, "orders", 0).await? == 0, "the hold keeps all records");
+
+    node.ask("namespace alter blue --set stored.bytes=1KB").await?;
+    node.until_logged(&["releasing their oldest records"]).await?;
+    let wait = Wait::new("the trim of the released records", SOON);
+    while topic::log_start(&mut client, "orders", 0).await? == 0 {
+        wait.pause().await?;
+    }
+
+    node.ask("topic alter orders --namespace red ottla.iceberg.mode=key_value").await?;
+    until_produce(red, |answer| answer.message.contains("most in table orders")).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn connections_and_rates_are_limited_over_all_brokers() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("limits-brokers")?;

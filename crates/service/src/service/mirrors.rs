@@ -89,7 +89,7 @@ impl MirrorService {
     /// of the wait.
     ///
     /// # Errors
-    /// When an ACL denies the caller WRITE on one of the topics, or its namespace is at its `stored.bytes`.
+    /// When an ACL denies the caller WRITE on one of the topics.
     pub async fn admit_copies(
         &self,
         append: &AppendCopies,
@@ -99,9 +99,6 @@ impl MirrorService {
         let ids: BTreeSet<TopicId> = extents.iter().map(|extent| extent.partition.topic).collect();
         for topic in ids.into_iter().filter_map(|id| self.service.context.view.topic(id)) {
             self.check_not_denied(AclOperation::Write, &topic.name)?;
-        }
-        if let Some(refusal) = self.service.stored_bytes_refusal(&self.caller) {
-            return Err(refusal);
         }
         let bytes = extents.iter().map(|extent| extent.length as usize).sum();
         let mut admitted = Box::pin(self.service.meter_produce(&self.caller, &[], bytes));
