@@ -12,7 +12,7 @@ use ottla_env::{Random, compiled_once};
 use ottla_format::command::OwnedReceipt;
 pub use ottla_format::owned::{
     DocumentEntry, DocumentWrite, OwnedChange, OwnedCommit, OwnedDocuments, OwnedHold,
-    OwnedOutcome, OwnedVersion, OwnerQuery, OwnerSummary,
+    OwnedOutcome, OwnedVersion, OwnerQuery, OwnerSummary, ProgressUnit, WorkerReport,
 };
 use ottla_format::owned::{OwnedAnswer, OwnedCall};
 use ottla_model::ProducerIdAndEpoch;

@@ -157,6 +157,11 @@ impl<P: SourcePort> SourceWriter<P> {
         self.note = Some(note);
     }
 
+    /// Discards the note of [`Self::set_note`], so that later appends keep the stored one.
+    pub fn keep_stored_note(&mut self) {
+        self.note = None;
+    }
+
     /// Stores the records that the source lacks, with their last position. Cancel safe.
     ///
     /// # Errors

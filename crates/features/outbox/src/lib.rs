@@ -21,7 +21,7 @@
 //! | `relay`, `status` | sessions and their repetition; the commands that only look |
 //! | `first_start`, `existing` | the slot, and the rows that are older than it |
 //! | `stream`, `decoder` | the loops of a session; its messages as records |
-//! | `sink`, `refusals` | appends and dead letters |
+//! | `sink`, `refusals`, `report` | appends, dead letters, and the status that is stored with them |
 //! | `history`, `setup` | whether the database continues the stored position; the faults of its set-up |
 //! | `mapping`, `position`, `options` | a row as a record; values |
 //! | `postgres` | addresses, logins and messages of PostgreSQL |
@@ -40,6 +40,7 @@ mod position;
 mod postgres;
 mod refusals;
 mod relay;
+mod report;
 mod setup;
 mod sink;
 mod status;

@@ -14,8 +14,11 @@ pub const DELETE_ROWS_MAX: usize = 5_000;
 /// The least time between two confirmations of the slot. Each waits for the archive.
 pub const CONFIRM_PAUSE: Duration = Duration::from_secs(1);
 
-/// The interval at which the position follows the WAL of other tables. Each step is a write to the archive.
+/// The interval at which the position follows the WAL of other tables, and an idle relay reports. Each step is a write to the archive.
 pub const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The time for the report of a failure. The relay continues, or ends, without it.
+pub const REPORT_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The interval at which a running relay checks the table and the publication.
 pub const INSPECT_INTERVAL: Duration = Duration::from_secs(10);

@@ -194,6 +194,12 @@ pub(crate) fn dead_letter(
     Ok(SourceRecord::new(position, topic, record.with_header(ERROR_HEADER, reason.to_owned())))
 }
 
+/// Whether a record is a dead letter, or a part of one.
+pub(crate) fn is_dead_letter(options: &RelayOptions, record: &SourceRecord) -> bool {
+    options.dead_letter_topic.as_deref() == Some(&*record.topic)
+        && record.record.headers.iter().any(|(name, _)| name == ERROR_HEADER)
+}
+
 /// Names the row of a record in a message.
 pub(crate) fn row_name(record: &Record) -> String {
     match record.headers.first() {

@@ -9,7 +9,7 @@ use ottla_library::{ErrorKind, Record, SourceRecord};
 
 use crate::error::{OutboxError, OutboxResult};
 use crate::limits::DEAD_LETTER_PART_BYTES;
-use crate::mapping::{ERROR_HEADER, dead_letter, row_name};
+use crate::mapping::{dead_letter, is_dead_letter, row_name};
 use crate::options::RelayOptions;
 use crate::position::{ends_row, position_of_part};
 
@@ -106,9 +106,7 @@ impl<'a> UnsentRows<'a> {
 
     /// The dead letter of a row, or the parts of a dead letter.
     fn replacement(&self, refused: SourceRecord, reason: &str) -> OutboxResult<Vec<SourceRecord>> {
-        let is_dead_letter = self.options.dead_letter_topic.as_deref() == Some(&*refused.topic)
-            && refused.record.headers.iter().any(|(name, _)| name == ERROR_HEADER);
-        if !is_dead_letter {
+        if !is_dead_letter(self.options, &refused) {
             let record = refused.record.with_header(TOPIC_HEADER, refused.topic.to_string());
             return Ok(vec![dead_letter(self.options, refused.position, record, reason)?]);
         }

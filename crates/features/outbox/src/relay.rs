@@ -12,7 +12,7 @@ use crate::first_start::FirstStart;
 use crate::history::{
     check_origin, check_replay, check_slot, check_timeline, origin_on, read_origin, read_position,
 };
-use crate::limits::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STOP_MAX};
+use crate::limits::{IDLE_INTERVAL, REPORT_TIME_MAX, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STOP_MAX};
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, RelayPosition, TableOrigin};
 use crate::postgres::{ConnectionPurpose, DatabaseConnection, connect, escape_identifier};
@@ -58,15 +58,24 @@ impl<'a> TableRelay<'a> {
     async fn run(&mut self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
         let begin = Instant::now();
         let mut pause = RETRY_PAUSE_MIN;
+        let mut reported: Option<Instant> = None;
         loop {
             let session_begin = Instant::now();
             let Err(error) = Box::pin(self.session(stopping)).await else { return Ok(()) };
             let is_patient = self.has_connected || begin.elapsed() < self.options.start_timeout;
             match error.kind() {
-                OutboxErrorKind::Transient if is_patient => {}
+                OutboxErrorKind::Transient if is_patient => {
+                    if reported.is_none_or(|time| time.elapsed() >= IDLE_INTERVAL) {
+                        self.report_failure(&error).await;
+                        reported = Some(Instant::now());
+                    }
+                }
                 OutboxErrorKind::Stale => self.sink = None,
                 OutboxErrorKind::Fenced => return Err(self.explain_fence(error).await),
-                _ => return Err(error),
+                _ => {
+                    self.report_failure(&error).await;
+                    return Err(error);
+                }
             }
             if session_begin.elapsed() > RETRY_PAUSE_MAX {
                 pause = RETRY_PAUSE_MIN;
@@ -77,6 +86,14 @@ impl<'a> TableRelay<'a> {
                 () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
                 () = delay(pause) => pause = RETRY_PAUSE_MAX.min(2 * pause),
             }
+        }
+    }
+
+    /// A relay that has not opened its source reports nothing, since that would fence the one that runs.
+    async fn report_failure(&mut self, error: &OutboxError) {
+        if let Some(sink) = &mut self.sink {
+            let outcome = timeout(REPORT_TIME_MAX, Box::pin(sink.report_failure(error))).await;
+            tracing::debug!(?outcome, "reported the failure to the cluster");
         }
     }
 

@@ -15,6 +15,7 @@ use crate::limits::{QUOTA_DIVISOR, RETRY_PAUSE_MAX, UNTHROTTLED_APPEND_MAX, WAIT
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, RelayPosition, ends_row, step_behind};
 use crate::refusals::{RefusalReasons, UnsentRows};
+use crate::report::{DatabaseSighting, SharedSighting, prepare_report};
 
 /// An open source.
 pub(crate) struct RelaySink<'a> {
@@ -25,6 +26,8 @@ pub(crate) struct RelaySink<'a> {
     stored: Option<SourcePosition>,
     /// The records of one append. It shrinks under a quota.
     records_max: usize,
+    /// For the report that each append stores.
+    pub sighting: SharedSighting,
 }
 
 impl<'a> RelaySink<'a> {
@@ -37,6 +40,7 @@ impl<'a> RelaySink<'a> {
             stored: source.position().cloned(),
             source,
             records_max: usize::MAX,
+            sighting: SharedSighting::default(),
         })
     }
 
@@ -50,18 +54,28 @@ impl<'a> RelaySink<'a> {
 
     /// Learns the outcome of an append that the last session has cancelled. Fails if another relay has taken over.
     pub async fn resume(&mut self) -> OutboxResult<()> {
+        self.source.keep_stored_note();
         self.stored = patiently(async || self.source.append(&[]).await).await?.position;
         Ok(())
     }
 
-    /// Fails if another relay has taken over, or the position is not the known one.
-    pub async fn check_owner(&mut self) -> OutboxResult<()> {
+    /// Stores the error that has ended a session.
+    pub async fn report_failure(&mut self, error: &OutboxError) -> OutboxResult<()> {
+        self.sighting
+            .send_replace(DatabaseSighting { wal_end: None, failure: Some(error.to_string()) });
+        self.resume().await?;
+        self.report().await
+    }
+
+    /// Stores a report. Fails if another relay has taken over, or the position is not the known one.
+    pub async fn report(&mut self) -> OutboxResult<()> {
         Ok(self.try_append(&[]).await?)
     }
 
     /// Moves the position without a record.
     pub async fn advance(&mut self, position: &RelayPosition) -> OutboxResult<()> {
         let position = position.encode();
+        self.prepare_report(Some(&position), &[]);
         patiently(async || self.source.advance(position.clone()).await).await?;
         self.stored = Some(position);
         Ok(())
@@ -140,7 +154,14 @@ impl<'a> RelaySink<'a> {
         reasons
     }
 
+    fn prepare_report(&mut self, position: Option<&SourcePosition>, records: &[SourceRecord]) {
+        let sighting = self.sighting.borrow().clone();
+        let position = position.or(self.stored.as_ref());
+        prepare_report(&mut self.source, self.options, &sighting, position, records);
+    }
+
     async fn try_append(&mut self, records: &[SourceRecord]) -> ottla_library::Result<()> {
+        self.prepare_report(records.last().map(|last| &last.position), records);
         patiently(async || self.source.append_if(self.stored.as_ref(), records).await).await?;
         if let Some(last) = records.last() {
             self.stored = Some(last.position.clone());

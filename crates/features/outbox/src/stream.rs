@@ -3,10 +3,11 @@
 //! * The receiver decodes rows while the last ones are appended, and keeps the connection alive while Ottla is away.
 //! * The appender stores all decoded rows at once.
 //! * The confirmer waits for the archive, deletes rows, and releases WAL.
-//! * The inspector notices a table that has left its publication.
+//! * The inspector notices a table that has left its publication, and measures the end of the WAL.
 //!
 //! An error of one cancels the others, at any point. A stop passes through the first three in order.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::{Clock, delay};
@@ -25,6 +26,7 @@ use crate::limits::{
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
 use crate::postgres::{DatabaseConnection, SlotMessage, standby_status};
+use crate::report::{DatabaseSighting, SharedSighting};
 use crate::setup::DatabaseSetup;
 use crate::sink::{RelaySink, until_archived};
 
@@ -62,6 +64,7 @@ struct SlotSession<'a> {
     decoded: watch::Sender<DecodedRows>,
     appended: watch::Sender<UnconfirmedRows>,
     released: watch::Sender<ReleasedWal>,
+    sighting: SharedSighting,
 }
 
 impl OpenSlot {
@@ -73,6 +76,10 @@ impl OpenSlot {
         sink: &mut RelaySink<'_>,
         stopping: &watch::Sender<bool>,
     ) -> OutboxResult<()> {
+        sink.sighting.send_replace(DatabaseSighting {
+            wal_end: Some(self.setup.server.wal_end),
+            failure: None,
+        });
         let stored = sink.mark()?;
         let start = self.start.mark;
         let session = SlotSession {
@@ -84,6 +91,7 @@ impl OpenSlot {
             decoded: watch::Sender::new(DecodedRows { end: self.start, ..DecodedRows::default() }),
             appended: watch::Sender::default(),
             released: watch::Sender::default(),
+            sighting: Arc::clone(&sink.sighting),
         };
         tokio::try_join!(
             session.receive(&mut self.replication, stored, stopping),
@@ -194,6 +202,7 @@ impl SlotSession<'_> {
 
     async fn append(&self, sink: &mut RelaySink<'_>) -> OutboxResult<()> {
         let has_work = |rows: &DecodedRows| rows.bytes > 0 || rows.fault.is_some() || rows.is_last;
+        sink.report().await?;
         loop {
             let is_idle = timeout(IDLE_INTERVAL, until(&self.decoded, has_work)).await.is_err();
             let mut rows = DecodedRows::default();
@@ -205,7 +214,7 @@ impl SlotSession<'_> {
             } else if (is_idle || rows.is_last) && rows.end.mark > sink.mark()? {
                 sink.advance(&rows.end).await?;
             } else if is_idle {
-                sink.check_owner().await?;
+                sink.report().await?;
             }
             if let Some(fault) = rows.fault {
                 return Err(fault);
@@ -265,6 +274,7 @@ impl SlotSession<'_> {
             let setup =
                 DatabaseSetup::inspect(&mut *self.queries.lock().await, self.options).await?;
             check_origin(&self.origin, &origin_on(self.origin, &setup), self.options)?;
+            self.sighting.send_modify(|sighting| sighting.wal_end = Some(setup.server.wal_end));
             let retained = setup.retained_bytes().unwrap_or(0);
             warned_bytes = retained.min(warned_bytes);
             if retained >= warned_bytes + RETAINED_WARNING_BYTES {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use ottla_library::owned::{self, OwnedDocuments, OwnedOutcome};
+use ottla_library::owned::{self, OwnedDocuments, OwnedOutcome, ProgressUnit};
 use ottla_library::ranges::{self, RangeFetcher, RangeTopic};
 use ottla_library::{Error, ErrorKind, Ottla, Producer, ProducerOptions, Record, Result};
 use tokio::time::Instant;
@@ -97,6 +97,11 @@ impl WrittenSteps {
         self.tallies.get(&step).copied().unwrap_or_default()
     }
 
+    /// The step behind the last one with records.
+    fn end(&self) -> u64 {
+        self.tallies.last_key_value().map_or(self.first, |(step, _)| step + 1)
+    }
+
     /// Whether these steps lack nothing of earlier ones.
     fn follow(&self, earlier: &Self) -> bool {
         let mut kept = earlier.tallies.range(self.first..);
@@ -165,7 +170,9 @@ impl StepOutput {
                 producer = Some(ottla.producer_with(options.clone()).await?);
             }
             let change = store.change_with_head(written.first..written.first);
-            if store.apply(&change.put(TOPICS_KEY, topic.encode())).await? {
+            store.report.unit = ProgressUnit::Steps;
+            let change = store.reporting(change.put(TOPICS_KEY, topic.encode()), written.end());
+            if store.apply(&change).await? {
                 changes.iter().for_each(|change| tracing::info!("{endpoint}: {change}"));
                 return Ok(Self {
                     store,
@@ -286,11 +293,24 @@ impl StepOutput {
                     Err(error) => return Err(self.store.endpoint.with_remedy(error)),
                 }
             }
+            if receipt.warnings.contains(&StepWarning::Dropped(current.step)) {
+                let counted = before.tally.count.max(self.written.tally(current.step).count);
+                self.report_dropped(current.tally.count - counted).await;
+            }
             self.current = Some(current);
             self.log(&receipt.warnings);
             return Ok(receipt);
         }
         Err(failure)
+    }
+
+    /// Stores the count of dropped records. If that fails, the next write stores the count.
+    async fn report_dropped(&mut self, dropped: u64) {
+        self.store.report.lost = self.store.report.lost.saturating_add(dropped);
+        let change = self.store.reporting(self.store.change(), self.written.end());
+        if let Err(error) = self.store.apply(&change).await {
+            tracing::debug!(%error, "cannot store the count of dropped records");
+        }
     }
 
     /// Stores the records from `first` on with the tally of their step, and keeps the producer if that succeeds.
@@ -303,6 +323,7 @@ impl StepOutput {
         first: usize,
     ) -> Result<bool> {
         let change = self.store.change().put(&step_key(current.step), current.tally.encode());
+        let change = self.store.reporting(change, current.step + 1);
         let began = Instant::now();
         let sent = ranges::send_from(&mut producer, &self.topic.name, records, first).await;
         let is_sent = sent.is_ok();

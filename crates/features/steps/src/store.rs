@@ -7,9 +7,9 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use ottla_env::Random;
+use ottla_env::{Clock, Random};
 use ottla_library::owned::{
-    OwnedChange, OwnedClient, OwnedDocuments, OwnedOutcome, OwnedVersion, is_full,
+    OwnedChange, OwnedClient, OwnedDocuments, OwnedOutcome, OwnedVersion, WorkerReport, is_full,
 };
 use ottla_library::{Error, ErrorKind, Ottla, Result};
 
@@ -18,7 +18,7 @@ use crate::limits::STEP_NUMBER_MAX;
 
 /// The kinds of the ids that endpoints have.
 pub(crate) const INPUT_KIND: &str = ottla_format::owned::STEP_INPUT_KIND;
-pub(crate) const OUTPUT_KIND: &str = "step output";
+pub(crate) const OUTPUT_KIND: &str = ottla_format::owned::STEP_OUTPUT_KIND;
 
 /// The end of a message about an alias that an open endpoint has lost.
 pub(crate) const ALIAS_LOST: &str =
@@ -120,12 +120,21 @@ pub(crate) struct EndpointStore {
     pub version: OwnedVersion,
     pub client: OwnedClient,
     pub epoch: u64,
+    /// The status for `ottla job list`, as the next change with progress stores it.
+    pub report: WorkerReport,
 }
 
 impl EndpointStore {
     pub fn new(ottla: &Ottla, endpoint: EndpointName) -> Self {
         let client = OwnedClient::new(ottla);
-        Self { endpoint, version: OwnedVersion::NONE, client, epoch: Random::system().u64() }
+        let epoch = Random::system().u64();
+        Self {
+            endpoint,
+            version: OwnedVersion::NONE,
+            client,
+            epoch,
+            report: WorkerReport::default(),
+        }
     }
 
     /// All documents, for an opening. `None`: the endpoint is new.
@@ -136,6 +145,8 @@ impl EndpointStore {
             let message = format!("its name is that of a {}: choose another", documents.kind);
             return Err(self.endpoint.invalid(message));
         }
+        let stored = documents.get(WorkerReport::KEY).map_or(&[][..], |value| &value[..]);
+        self.report = WorkerReport::continuing(stored, self.epoch, Random::system().u64());
         Ok(documents.version.exists().then_some(documents))
     }
 
@@ -154,6 +165,12 @@ impl EndpointStore {
     /// A change that writes the head.
     pub fn change_with_head(&self, steps: Range<u64>) -> OwnedChange {
         self.change().put(HEAD_KEY, EndpointHead { epoch: self.epoch, steps }.encode())
+    }
+
+    /// Adds the report to a change that brings the endpoint to a position.
+    pub fn reporting(&mut self, change: OwnedChange, position: u64) -> OwnedChange {
+        self.report.advance(position, Clock::system().now());
+        change.put(WorkerReport::KEY, self.report.encode())
     }
 
     /// Returns false after a conflict.

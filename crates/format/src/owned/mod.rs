@@ -8,10 +8,12 @@
 //! | this one | the results of changes and reads; the change itself is beside its command |
 //! | `stored` | their keys among all documents, and the head of an id |
 //! | `pipeline_names` | the names under which a pipeline owns documents, topics and groups |
+//! | `report` | the status that a relay or an endpoint of steps stores among them |
 //! | `calls` | the messages of the private Kafka API |
 
 mod calls;
 mod pipeline_names;
+mod report;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -23,6 +25,7 @@ use ottla_model::{ProducerIdAndEpoch, TimestampMs};
 
 pub use self::calls::{OwnedAnswer, OwnedCall};
 pub use self::pipeline_names::{PIPELINE_KIND, PipelineNames};
+pub use self::report::{ProgressUnit, WorkerReport};
 pub use self::stored::{OwnerHead, OwnerKeys};
 pub use crate::command::{DocumentWrite, OwnedChange, OwnedHold, OwnedReceipt, OwnedVersion};
 pub use crate::state::DocumentEntry;
@@ -30,6 +33,9 @@ use crate::wire_value::wire_struct;
 
 /// The kind of the documents of an input of durable steps.
 pub const STEP_INPUT_KIND: &str = "step input";
+
+/// The kind of the documents of an output of durable steps.
+pub const STEP_OUTPUT_KIND: &str = "step output";
 
 /// The key of the document with the unexpired steps of an endpoint (`docs/formats/steps.md`).
 pub const STEP_HEAD_KEY: &str = "head";

@@ -244,6 +244,12 @@ impl OrderedSource {
         std::mem::take(&mut self.writer.port().refusals)
     }
 
+    /// Discards a note that no append has stored. For the outbox relay, whose note counts the rows of its append.
+    #[doc(hidden)]
+    pub fn keep_stored_note(&mut self) {
+        self.writer.keep_stored_note();
+    }
+
     async fn append_on(
         &mut self,
         condition: AppendCondition<'_>,

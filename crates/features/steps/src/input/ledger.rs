@@ -44,6 +44,8 @@ pub(super) struct StepLedger {
     records_max: u64,
     /// The next offset of each partition, behind the open step.
     pub positions: BTreeMap<PartitionId, i64>,
+    /// The deleted offsets that the input has passed so far, with those of the open step.
+    pub skipped: u64,
 }
 
 impl StepLedger {
@@ -68,6 +70,7 @@ impl StepLedger {
             room: records_max,
             records_max,
             positions: BTreeMap::new(),
+            skipped: 0,
         };
         recorded.into_iter().for_each(|step| ledger.push(Arc::new(step)));
         for (topic, known) in ledger.topics_at(ledger.steps().end) {
@@ -79,6 +82,11 @@ impl StepLedger {
 
     pub fn steps(&self) -> Range<u64> {
         self.first..self.first + self.recorded.len() as u64
+    }
+
+    /// The sum of the positions in all partitions.
+    pub fn position_sum(&self) -> u64 {
+        self.positions.values().map(|offset| offset.unsigned_abs()).fold(0, u64::saturating_add)
     }
 
     /// The steps without those that a restore may have undone.

@@ -194,6 +194,9 @@ impl StepInput {
             let document = self.0.ledger.borrow().open.encode();
             let recorded = steps.start..step + 1;
             let change = store.change_with_head(recorded.clone()).put(&step_key(step), document);
+            store.report.lost = self.0.ledger.borrow().skipped;
+            let position = self.0.ledger.borrow().position_sum();
+            let change = store.reporting(change, position);
             if !store.apply(&change).await? {
                 self.catch_up(&mut store).await?;
             } else if self.check_history(store.version).is_ok() {

@@ -80,6 +80,10 @@ impl StepInput {
             let StoredInput { first, topics, recorded } = stored;
             let change = store.change_with_head(first..first + recorded.len() as u64);
             let change = change.put(TOPICS_KEY, topics.encode()).holding(holds_of(&topics));
+            let mut ledger =
+                StepLedger::new(endpoint.clone(), topics, first, recorded, config.records_max);
+            ledger.skipped = store.report.lost;
+            let change = store.reporting(change, ledger.position_sum());
             if !store.apply(&change).await? {
                 continue;
             }
@@ -87,8 +91,6 @@ impl StepInput {
                 changes.clear();
             }
             changes.iter().for_each(|change| tracing::info!("{endpoint}: {change}"));
-            let ledger =
-                StepLedger::new(endpoint.clone(), topics, first, recorded, config.records_max);
             return Ok(Self(Arc::new(SharedInput {
                 tail: Mutex::new(InputTail::new(ottla, endpoint.clone(), &ledger, &config)),
                 endpoint,

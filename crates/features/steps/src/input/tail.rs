@@ -24,6 +24,8 @@ struct TailChunk {
     records: VecDeque<StoredRecord>,
     /// The offset behind them, and behind the markers that follow.
     next: i64,
+    /// The deleted offsets before `next`. Such a chunk has no records.
+    skipped: u64,
 }
 
 pub(super) struct InputTail {
@@ -68,6 +70,7 @@ impl InputTail {
         let records: Vec<StoredRecord> = chunk.records.drain(..count).collect();
         let next = chunk.records.front().map_or(chunk.next, |record| record.offset);
         ledger.append(chunk.partition, &records, next);
+        ledger.skipped = ledger.skipped.saturating_add(chunk.skipped);
         if !chunk.records.is_empty() {
             self.ready.push_back(chunk);
         }
@@ -115,11 +118,12 @@ impl TailCursor {
             let chunk = match fetched {
                 FetchedRange::Records { next, .. } if next == range.offsets.start => continue,
                 FetchedRange::Records { records, next } => {
-                    TailChunk { partition, records: records.into(), next }
+                    TailChunk { partition, records: records.into(), next, skipped: 0 }
                 }
                 FetchedRange::OutOfRange => {
                     let next = self.pass_deleted(range).await?;
-                    TailChunk { partition, records: VecDeque::new(), next }
+                    let skipped = next.abs_diff(range.offsets.start);
+                    TailChunk { partition, records: VecDeque::new(), next, skipped }
                 }
                 FetchedRange::TopicDeleted => {
                     let known = &self.topics[&partition.topic];

@@ -5,6 +5,8 @@ use std::time::Duration;
 use ottla_library::{Fault, ProducerOptions};
 use tokio::time::timeout;
 
+use ottla_library::owned::{OwnedClient, WorkerReport};
+
 use super::*;
 use crate::{StepOutput, StepOutputConfig, StepWarning};
 
@@ -75,6 +77,12 @@ async fn other_fewer_or_more_records_in_an_earlier_step_give_a_warning() -> Resu
     output.start_step(4)?;
     write(&mut output, 7..8, 0, &[]).await?;
     write(&mut output, 7..9, 1, &[StepWarning::Differs(4)]).await?;
+    let documents = OwnedClient::new(&ottla).read(NAME, WorkerReport::KEY).await?;
+    let report = documents.get(WorkerReport::KEY).and_then(|bytes| WorkerReport::decode(bytes));
+    ensure!(
+        report.as_ref().is_some_and(|report| report.lost == 2 && report.position == 5),
+        "{report:?}"
+    );
     expect_stored(&ottla, 0..9).await
 }
 
