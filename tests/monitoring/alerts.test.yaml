@@ -339,6 +339,29 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="job_stalled"}', values: 0x9 1x90}
+      - {series: 'ottla_findings{job="a", id="job_lost_records"}', values: 0x9 1x90}
+      - {series: 'ottla_findings{job="a", id="job_rejected_records"}', values: 1x99}
+    alert_rule_test:
+      - {alertname: OttlaJobFailing, eval_time: 14m}
+      - alertname: OttlaJobFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: job_stalled}
+            exp_annotations:
+              summary: A background job fails, makes no progress, or rejects most of its records.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#job_stalled
+      - {alertname: OttlaJobLostRecords, eval_time: 10m}
+      - alertname: OttlaJobLostRecords
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: job_lost_records}
+            exp_annotations:
+              summary: A background job has lost records, and nobody has acknowledged that.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#job_lost_records
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_link_lag_seconds{job="a", link="east"}', values: 1x9 400x90}
       - {series: 'ottla_link_paused{job="a", link="east"}', values: 0x99}
       - {series: 'ottla_link_lag_seconds{job="a", link="paused"}', values: 400x99}

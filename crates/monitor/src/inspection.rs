@@ -58,6 +58,10 @@ pub enum ObservedPart {
     Groups(String),
     /// The [`GroupPast`](crate::observer::GroupPast) of one group.
     Group(String),
+    /// A page of [`GuardedJob`](crate::observer::GuardedJob), from a key on. An earlier release refuses it.
+    Jobs(String),
+    /// Nothing, after a new observation. An earlier release refuses it.
+    Renewal,
     /// A page of [`NamespaceFigures`](crate::observer::NamespaceFigures), from a name on.
     Namespaces(String),
     /// Those of one namespace, or none.

@@ -11,7 +11,7 @@
 //! | [`push`] | OTLP and StatsD |
 //! | `cluster_report`, `controller_roll`, [`prices`] | the members of a cluster; list prices |
 //!
-//! Nothing here is stored or replicated, and no record depends on it. This crate knows neither settings, HTTP routes
+//! Only the losses of jobs are stored, and no record depends on anything here. This crate knows neither settings, HTTP routes
 //! nor brokers: the node passes their parts in.
 
 pub mod activity;

@@ -76,3 +76,37 @@ pub const TAG_LABEL_BYTES_MAX: usize = 512;
 
 /// A namespace other than `default` has at most one in so many of the tags with series.
 pub const TAG_SERIES_SHARE: usize = 4;
+
+/// The time beyond `monitoring.stall_time` for which a job may stand still. A worker reports every ten seconds, and the
+/// observer looks as often.
+pub const JOB_STALL_GRACE: Duration = Duration::from_secs(20);
+
+/// A job is behind when input has waited so much longer than it usually does.
+pub const JOB_LAG_GRACE: Duration = Duration::from_secs(300);
+
+/// The time for which a stored job may be without a node. A worker backs off for a minute after failures.
+pub const JOB_UNASSIGNED_TIME: Duration = Duration::from_secs(90);
+
+/// The rejected records in a row from which a job is rejecting its input. Fewer are stray records.
+pub const REJECTED_STREAK_MIN: u64 = 3;
+
+/// The stored text about a job's last loss.
+pub const JOB_LOSS_BYTES_MAX: usize = 500;
+
+/// The deleted jobs of one namespace whose losses are stored. Further losses are reported only while their job exists.
+pub const DELETED_JOBS_MAX: usize = 1_000;
+
+/// The ledgers of one namespace that one observation writes. With the longest names they have 1 MiB.
+pub const LEDGER_WRITES_MAX: usize = 200;
+
+/// The namespaces whose ledgers are written at a time.
+pub const LEDGER_COMMANDS_AT_ONCE: usize = 16;
+
+/// The part of an observation's time that those writes may take.
+pub const LEDGER_WRITE_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// The ranges of documents in one query.
+pub const DOCUMENT_READS_MAX: usize = 500;
+
+/// A job with a longer name has no series: a client chooses it, and every series repeats it.
+pub const JOB_LABEL_BYTES_MAX: usize = 512;

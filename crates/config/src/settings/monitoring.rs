@@ -15,10 +15,14 @@ section! {
         /// Interval at which the leader measures lag, traffic and cost.
         interval: Duration = "10s", range "500ms" to "5m";
         /// Time without a new committed offset, while records wait, after which a group is
-        /// stalled. A group that usually commits less often gets more time.
+        /// stalled. A group that usually commits less often gets more time. A background
+        /// job is reported after failing for this time.
         stall_time: Duration = "40s", range "1s" to "7d";
         /// Groups that are never reported as stalled, comma-separated. A final `*` matches any rest.
         ignored_groups: NameList = "console-consumer-*";
+        /// Jobs that are never reported as stalled or behind, as `KIND/NAME`, comma-separated. A
+        /// final `*` matches any rest.
+        ignored_jobs: NameList = "";
         /// Age at which an open transaction is stuck. With Flink, set it above the checkpoint
         /// interval.
         transaction_time: Duration = "40s", range "1s" to "7d";

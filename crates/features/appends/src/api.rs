@@ -117,6 +117,11 @@ async fn get_source(call: &ApiCall, named: NamedSource) -> ApiResult<SourceRepor
     Ok(report)
 }
 
+/// The epoch in the head of an endpoint.
+pub(crate) fn epoch_of_head(head: &[u8]) -> Option<u64> {
+    head.strip_prefix(&[STEP_HEAD_VERSION])?.first_chunk().copied().map(u64::from_be_bytes)
+}
+
 /// The unexpired steps in the head of an endpoint, which follow its version and its epoch.
 fn steps_of_head(head: &[u8]) -> Option<Range<u64>> {
     let mut rest = head.strip_prefix(&[STEP_HEAD_VERSION])?.get(size_of::<u64>()..)?;

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use ottla_admin::AdminFeature;
 use ottla_config::Config;
+use ottla_monitor::observer::ObservedFeature;
 use ottla_node::{Feature, OptionsError};
 use ottla_object_io::StoreUrl;
 
 use crate::api::OPERATIONS;
+use crate::observer::ObservedWorkers;
 
 #[derive(Debug)]
 struct AppendFeature;
@@ -20,5 +22,9 @@ pub fn feature(_: &Config, _: &StoreUrl) -> Result<Arc<dyn Feature>, OptionsErro
 impl Feature for AppendFeature {
     fn admin(&self) -> AdminFeature {
         AdminFeature { operations: OPERATIONS, ..AdminFeature::default() }
+    }
+
+    fn observer(&self) -> Option<Arc<dyn ObservedFeature>> {
+        Some(Arc::new(ObservedWorkers::default()))
     }
 }

@@ -15,6 +15,7 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `feature`, [`api`] | the routes that list, describe and delete sources |
+//! | `observer`, `step_losses` | the status of relays and step endpoints; the steps that cannot be replayed |
 //! | `service_port` | the port of code in a broker's process |
 //! | `writer` | epochs, transactions and recovery |
 //! | `batches`, `pace`, `retries` | the batches of a transaction; its pauses for quotas; the pauses between attempts |
@@ -32,12 +33,14 @@ mod document;
 mod error;
 mod feature;
 pub mod limits;
+mod observer;
 mod pace;
 mod port;
 mod position;
 mod request;
 mod retries;
 mod service_port;
+mod step_losses;
 mod writer;
 
 #[cfg(feature = "cli")]

@@ -34,3 +34,9 @@ pub const SERVICE_TRANSACTION_TIMEOUT_MS: i32 = 30_000;
 
 /// The time in which such a writer repeats its steps. It covers an election.
 pub const SERVICE_RETRY_TIME: Duration = Duration::from_secs(20);
+
+/// The time without a report after which an outbox relay counts as gone. It reports every ten seconds.
+pub const RELAY_SILENCE_MAX: Duration = Duration::from_secs(25);
+
+/// The time for which the engine of a step input may leave its step open while records wait.
+pub const STEP_INPUT_DELAY: Duration = Duration::from_secs(60);

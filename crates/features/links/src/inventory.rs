@@ -87,6 +87,13 @@ impl LinkInventory {
         Ok(Self { metadata, topics, orphans: orphans.collect() })
     }
 
+    /// The names at the source of the orphans that the link still selects.
+    pub fn missing(&self, link: &CheckedLink) -> Vec<String> {
+        let names = self.orphans.iter().map(|topic| topic.name.as_str());
+        let names = names.filter_map(|name| name.strip_prefix(&link.settings.prefix));
+        names.filter(|name| link.topics.has(name)).map(str::to_owned).collect()
+    }
+
     /// The topics whose records follow.
     pub fn mirrored(&self) -> Vec<MirroredTopic> {
         let mirrored = self.topics.iter().filter_map(|(source, relation)| match relation {

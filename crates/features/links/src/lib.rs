@@ -18,6 +18,7 @@
 
 mod admin;
 pub mod api;
+mod checkpoint;
 #[cfg(feature = "cli")]
 mod cli;
 mod configs;

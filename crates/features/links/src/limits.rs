@@ -146,5 +146,5 @@ pub const LINK_TURNS: usize = 8;
 /// The time for which a link may be without a broker. A lease of a minute ends first, and a busy broker asks later.
 pub const LINK_UNASSIGNED_MAX: Duration = Duration::from_secs(90);
 
-/// The lag from which a link is behind. One that keeps up has a few seconds.
-pub const LINK_LAG_MAX: Duration = Duration::from_secs(300);
+/// The gaps of the source that a checkpoint describes. All gaps are counted.
+pub const GAPS_MAX: usize = 8;

@@ -43,12 +43,20 @@ pub struct LinkSummary {
     pub lag_records: u64,
     /// The age of the oldest of them.
     pub lag_seconds: f64,
+    /// Whether that lag is current. Otherwise it is the last one that was measured, or 0.
+    #[serde(default = "is_known_unless_stated")]
+    pub is_lag_known: bool,
     /// The last answer of the source, in milliseconds since 1970.
     pub last_contact_ms: Option<i64>,
     /// Why it fails.
     pub error: Option<String>,
     /// The things that it should copy and cannot.
     pub problems: Vec<String>,
+}
+
+/// A node of release 0.4.0 does not say whether it knows the lag.
+fn is_known_unless_stated() -> bool {
+    true
 }
 
 /// A link with its topics.

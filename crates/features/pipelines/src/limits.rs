@@ -174,6 +174,3 @@ pub const READ_PAUSE: Duration = Duration::from_millis(100);
 
 /// The results whose outputs a topic has rejected, which an engine remembers for its next start.
 pub const REJECTED_RESULTS_MAX: usize = 10_000;
-
-/// The time for which the loss of a pipeline's unread records is reported. It outlasts a night.
-pub const PIPELINE_LOSS_REPORTED: Duration = Duration::from_secs(24 * 3_600);

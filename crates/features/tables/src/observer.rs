@@ -7,199 +7,171 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::{TABLE_LAG, TableMode, number};
-use ottla_control_api::view::ClusterView;
+use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{
-    CallError, ControlPlane, DocumentRead, TableRecord, TableStatus, TypedCalls as _, queries,
-    table_lag,
+    CallError, JobStatus, TABLE_JOB_KIND, TableLane, TableRecord, TableStatus, TypedCalls as _,
+    queries,
 };
 use ottla_format::command::DocumentRange;
 use ottla_format::hold::RecordHold;
-use ottla_model::{Offset, printable};
+use ottla_model::printable;
 use ottla_monitor::health::Finding;
-use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions};
+use ottla_monitor::observer::{
+    FeatureSurvey, InputEnd, JobActivity, JobCounts, JobFacts, JobFigures, JobGuard, JobRules,
+    ObservedFeature, ObserverOptions, SeriesBasis, suggested_command,
+};
 use ottla_telemetry::metrics::ClusterMetrics;
 
-/// A table is behind when a record has waited so much longer than `ottla.iceberg.lag.ms`.
-const TABLE_LAG_GRACE: Duration = Duration::from_secs(300);
+#[derive(Debug, Default)]
+pub(super) struct ObservedTables {
+    jobs: Vec<JobFacts>,
+    /// A line for each config that a table cannot follow.
+    problems: Vec<String>,
+}
+
+fn rules() -> JobRules {
+    JobRules {
+        failing_id: "iceberg_failing",
+        failing_remedy: "remove the cause; the table continues by itself",
+        behind_id: "iceberg_lagging",
+        behind_remedy: "start or add compactors",
+        reports_lasting_failures: true,
+        ..JobRules::new(TABLE_JOB_KIND)
+    }
+}
+
+/// A table that nothing writes, because its topic is deleted or has no table mode.
+fn stopped_table(name: &str, record: Option<&TableRecord>) -> JobFacts {
+    let status = record.map(|record| record.status.clone()).unwrap_or_default();
+    JobFacts {
+        guard: JobGuard::Topic(name.to_owned()),
+        command: suggested_command("table describe", name, "table list"),
+        activity: JobActivity::Stopped,
+        progress_ms: status.committed_at.map(|time| time.0),
+        counts: JobCounts {
+            series: record.map_or(0, |record| record.id),
+            accepted: status.rows,
+            rejected: status.error_rows.unwrap_or(0),
+            lost: status.missed_records,
+            last_loss: None,
+        },
+        ..JobFacts::new(rules(), name)
+    }
+}
 
 /// The table of a topic with a table mode.
-#[derive(Clone, Debug, Default)]
-struct ObservedTable {
-    status: TableStatus,
-    lag_aim_ms: i64,
-    lag_records: u64,
-    /// The sum of the last stable offsets.
-    end: u64,
-    /// An end that the table has not reached, and the time at which it was seen.
-    awaited: Option<AwaitedEnd>,
+struct WrittenTable<'a> {
+    topic: &'a TopicInfo,
+    record: Option<TableRecord>,
+    hold: RecordHold,
+    lane: Option<&'a JobStatus>,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct AwaitedEnd {
-    end: u64,
-    since_ms: i64,
+impl WrittenTable<'_> {
+    fn facts(&self, survey: FeatureSurvey<'_>) -> JobFacts {
+        let positions: Vec<i64> = self.hold.offsets.iter().map(|offset| offset.0).collect();
+        let mut input = survey.offsets(self.topic.id).map(|topic| topic.input_from(&positions));
+        // The log start of a mirror may come with its first record.
+        if self.topic.configs.contains_key(MirrorConfigs::SOURCE) && positions.contains(&0) {
+            input = input.map(|input| InputEnd { overtaken: 0, ..input });
+        }
+        let own_failure = self.record.as_ref().and_then(|record| record.status.failure.as_deref());
+        let failure = own_failure.or(self.lane.and_then(|lane| lane.entry.failure.as_deref()));
+        let lag_aim_ms = number(&self.topic.configs, TABLE_LAG).max(0).unsigned_abs();
+        let offsets = positions.iter().map(|offset| offset.unsigned_abs());
+        JobFacts {
+            node: self.lane.and_then(|lane| lane.lease).map(|lease| lease.holder.broker.0),
+            activity: failure.map_or(JobActivity::Working, JobActivity::failing),
+            position: Some(offsets.fold(0, u64::saturating_add)),
+            input,
+            usual_delay: Duration::from_millis(lag_aim_ms),
+            ..stopped_table(self.topic.name.as_str(), self.record.as_ref())
+        }
+    }
 }
 
-#[derive(Debug, Default)]
-pub(super) struct ObservedTables(BTreeMap<String, ObservedTable>);
-
-impl ObservedTable {
-    fn lag_ms(&self, now_ms: i64) -> i64 {
-        self.awaited.map_or(0, |awaited| now_ms.saturating_sub(awaited.since_ms))
+/// The stored job of each lane, by its name.
+async fn lanes(survey: FeatureSurvey<'_>) -> Result<BTreeMap<String, JobStatus>, CallError> {
+    let mut lanes = BTreeMap::new();
+    for listed in survey.jobs.iter().filter(|listed| *listed.kind == *TABLE_JOB_KIND) {
+        let status = survey.control.ask(queries::job(listed.job)).await?;
+        lanes.extend(status.map(|status| (listed.name.to_string(), status)));
     }
-}
-
-impl ObservedTables {
-    pub async fn survey(control: &dyn ControlPlane, view: &ClusterView) -> Result<Self, CallError> {
-        let mut tables = Self::default();
-        for topic in view.topics.iter().filter(|topic| TableMode::of(&topic.configs).is_some()) {
-            let keys = [
-                TableRecord::key_of(topic.name.as_str()),
-                RecordHold::key(topic.id, RecordHold::OF_TABLE),
-            ];
-            let reads =
-                keys.map(|key| DocumentRead { range: DocumentRange::Key(key), after: None });
-            let page = control.ask(queries::documents(reads.into())).await?;
-            let value = |at: usize| Some(&*page.found.get(at)?.first()?.value);
-            let hold = value(1).map(RecordHold::decode).unwrap_or_default();
-            let surveyed = control.survey_topics(topic.id, 1).await?.pop();
-            let partitions =
-                surveyed.filter(|found| found.id == topic.id).map(|found| found.partitions);
-            let own = || partitions.iter().flatten().map(|(bounds, _)| *bounds);
-            let ends = own().map(|bounds| bounds.last_stable.max(Offset::ZERO).0.unsigned_abs());
-            let table = ObservedTable {
-                status: value(0)
-                    .and_then(TableRecord::decode)
-                    .map(|record| record.status)
-                    .unwrap_or_default(),
-                lag_aim_ms: number(&topic.configs, TABLE_LAG),
-                lag_records: table_lag(&hold, own()),
-                end: ends.fold(0, u64::saturating_add),
-                awaited: None,
-            };
-            tables.0.insert(topic.name.to_string(), table);
-        }
-        Ok(tables)
-    }
-
-    /// Continues the waits of the previous observation.
-    pub fn follow(&mut self, previous: &Self, time_ms: i64) {
-        for (name, table) in self.0.iter_mut().filter(|(_, table)| table.lag_records > 0) {
-            let reached = table.end.saturating_sub(table.lag_records);
-            // A new topic of that name begins anew.
-            let earlier = previous.0.get(name).filter(|earlier| earlier.end <= table.end);
-            let pending =
-                earlier.and_then(|earlier| earlier.awaited).filter(|awaited| reached < awaited.end);
-            table.awaited = pending.or(Some(AwaitedEnd { end: table.end, since_ms: time_ms }));
-        }
-    }
-
-    fn problems(&self, now_ms: i64) -> Vec<Finding> {
-        let mut failing = Vec::new();
-        let mut lagging = Vec::new();
-        let mut incomplete = Vec::new();
-        for (name, table) in &self.0 {
-            let TableStatus { failure, problems, missed_records, .. } = &table.status;
-            let lag_ms = table.lag_ms(now_ms);
-            let allowed_ms = table.lag_aim_ms.saturating_add(TABLE_LAG_GRACE.as_millis() as i64);
-            match failure {
-                Some(failure) => failing.push(format!("table {name}: {}", printable(failure))),
-                None if lag_ms > allowed_ms => lagging.push(format!(
-                    "table {name}: {} records have no row, and the oldest has waited for {} s",
-                    table.lag_records,
-                    lag_ms / 1_000
-                )),
-                None => {}
-            }
-            incomplete.extend(
-                problems.iter().map(|problem| format!("table {name}: {}", printable(problem))),
-            );
-            if table.status.rows == 0 && table.status.error_rows.is_some_and(|rows| rows > 0) {
-                incomplete.push(format!("table {name}: all its records are in the error table"));
-            }
-            if *missed_records > 0 {
-                incomplete.push(format!(
-                    "table {name}: the topic has deleted {missed_records} records first"
-                ));
-            }
-        }
-        let all = [
-            (
-                "iceberg_failing",
-                "Iceberg tables get no rows",
-                "remove the cause; they continue by themselves",
-                failing,
-            ),
-            (
-                "iceberg_lagging",
-                "Iceberg tables are behind their topics",
-                "start or add compactors",
-                lagging,
-            ),
-            (
-                "iceberg_incomplete",
-                "Iceberg tables lack records, or ignore a config",
-                "see `ottla table describe`",
-                incomplete,
-            ),
-        ];
-        let found = all.into_iter().filter(|(.., evidence)| !evidence.is_empty());
-        found
-            .map(|(id, message, remedy, evidence)| {
-                Finding::new(id, None, message.to_owned(), remedy).with_evidence(evidence)
-            })
-            .collect()
-    }
+    Ok(lanes)
 }
 
 #[async_trait]
 impl ObservedFeature for ObservedTables {
+    /// The records are read before the holds. Otherwise offsets could count both as missed and as overtaken.
     async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
-        let mut tables = Self::survey(survey.control, survey.view).await?;
-        tables.follow(self, survey.time_ms);
+        let documents = survey.documents(vec![TableRecord::all()]).await?.concat();
+        let records = documents.iter().filter_map(|entry| TableRecord::decode(&entry.value));
+        let records = records.filter(|record| record.dropped_at.is_none());
+        let mut records: BTreeMap<String, TableRecord> =
+            records.map(|record| (record.name.to_string(), record)).collect();
+        let topics = survey.view.topics.iter().map(Arc::as_ref);
+        let topics: Vec<&TopicInfo> =
+            topics.filter(|topic| TableMode::of(&topic.configs).is_some()).collect();
+        let keys = topics.iter().map(|topic| RecordHold::key(topic.id, RecordHold::OF_TABLE));
+        let holds = survey.documents(keys.map(DocumentRange::Key).collect()).await?;
+        let lanes = lanes(survey).await?;
+        let mut tables = Self::default();
+        for (topic, hold) in topics.into_iter().zip(holds) {
+            let name = topic.name.as_str();
+            let table = WrittenTable {
+                topic,
+                record: records.remove(name),
+                hold: hold
+                    .first()
+                    .map(|entry| RecordHold::decode(&entry.value))
+                    .unwrap_or_default(),
+                lane: lanes.get(&TableLane::of(name).name()),
+            };
+            if let Some(TableStatus { problems, .. }) =
+                table.record.as_ref().map(|record| &record.status)
+            {
+                let lines =
+                    problems.iter().map(|problem| format!("table {name}: {}", printable(problem)));
+                tables.problems.extend(lines);
+            }
+            tables.jobs.push(table.facts(survey));
+        }
+        tables.jobs.extend(records.iter().map(|(name, record)| stopped_table(name, Some(record))));
         Ok(Arc::new(tables))
     }
 
-    fn findings(&self, _: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
-        self.problems(now_ms)
+    fn jobs(&self) -> Vec<JobFacts> {
+        self.jobs.clone()
+    }
+
+    fn stored_kind(&self) -> Option<&'static str> {
+        Some(TABLE_JOB_KIND)
+    }
+
+    fn findings(&self, _: &ObserverOptions, _: i64) -> Vec<Finding> {
+        let message = "Iceberg tables ignore a config".to_owned();
+        let finding =
+            Finding::new("iceberg_incomplete", None, message, "see `ottla table describe`");
+        let finding = finding.with_evidence(self.problems.iter().cloned());
+        Vec::from_iter((!self.problems.is_empty()).then_some(finding))
     }
 
     /// Within the limit of topics, the tables with the longest lag have series.
-    fn add_series(&self, metrics: &ClusterMetrics, options: &ObserverOptions, now_ms: i64) {
+    fn add_series(&self, metrics: &ClusterMetrics, series: SeriesBasis<'_>) {
         let metrics = &metrics.tables;
         let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-        let mut tables: Vec<_> = self.0.iter().collect();
-        tables.sort_by_key(|(_, table)| Reverse(table.lag_ms(now_ms)));
-        for (name, table) in tables.into_iter().take(options.topics_max) {
-            metrics.lag.with([name]).set(gauge(table.lag_records));
-            metrics.lag_seconds.with([name]).set(table.lag_ms(now_ms) / 1_000);
-            metrics.error_rows.with([name]).set(gauge(table.status.error_rows.unwrap_or(0)));
+        let figures = |facts: &JobFacts| Some((facts.stored_name.clone(), series.figures(facts)?));
+        let mut tables: Vec<(String, JobFigures)> = self.jobs.iter().filter_map(figures).collect();
+        tables.sort_by_key(|(_, table)| Reverse(table.progress.lag_seconds));
+        for (name, table) in tables.iter().take(series.options.topics_max) {
+            let Some((lag, seconds)) = table.progress.lag.zip(table.progress.lag_seconds) else {
+                continue;
+            };
+            metrics.lag.with([name]).set(gauge(lag));
+            metrics.lag_seconds.with([name]).set(gauge(seconds));
+            metrics.error_rows.with([name]).set(gauge(table.losses.rejected));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The findings after an hour, in which the topic gets a record in each second.
-    fn findings(reached: impl Fn(u64) -> u64) -> Vec<String> {
-        let mut seen = ObservedTables::default();
-        for end in (10..=3_600).step_by(10) {
-            let lag_records = end - reached(end);
-            let table =
-                ObservedTable { end, lag_records, lag_aim_ms: 60_000, ..Default::default() };
-            let mut next = ObservedTables([("orders".to_owned(), table)].into());
-            next.follow(&seen, end as i64 * 1_000);
-            seen = next;
-        }
-        seen.problems(3_600_000).into_iter().map(|finding| finding.id).collect()
-    }
-
-    #[test]
-    fn a_table_that_is_always_a_minute_behind_is_healthy_and_one_that_stands_is_not() {
-        assert_eq!(findings(|end| end.saturating_sub(60)), [""; 0]);
-        assert_eq!(findings(|end| end.min(100)), ["iceberg_lagging"]);
     }
 }

@@ -74,12 +74,16 @@ impl Finding {
         let message = match self.id.as_str() {
             "transaction_stuck" => "a transaction has been open for long; its id needs DESCRIBE",
             "step_input_loses_records" => "a step input has lost records; its name needs DESCRIBE",
+            id if id.starts_with("job_") => "a job needs attention; its name needs DESCRIBE",
             _ => "a table of transactions is nearly full; its main user needs DESCRIBE",
         };
-        *self = Self::new(&self.id, self.node, message.to_owned(), &self.remedy);
+        // The remedy for rejected records has a command with the name.
+        let remedy = self.remedy.split_once("; `").map_or(&*self.remedy, |(advice, _)| advice);
+        *self = Self::new(&self.id, self.node, message.to_owned(), remedy);
     }
 
-    pub(crate) fn naming_transactional_id(self, id: Option<&str>) -> Self {
+    /// Marks it as showing a stored transactional id, which not every reader may see.
+    pub fn naming_transactional_id(self, id: Option<&str>) -> Self {
         Self { transactional_id: id.map(str::to_owned), ..self }
     }
 

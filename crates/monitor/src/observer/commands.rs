@@ -4,7 +4,7 @@ use ottla_model::{NamespaceName, shell_word};
 
 /// A command about the stored form of a name that a client has chosen: one word, and never a flag. `listing` stands in for
 /// a name that no quoting keeps whole in all shells.
-pub(super) fn command(words: &str, stored_name: &str, listing: &str) -> String {
+pub fn command(words: &str, stored_name: &str, listing: &str) -> String {
     let (namespace, name) = NamespaceName::split(stored_name);
     let within =
         if namespace.is_default() { String::new() } else { format!(" --namespace {namespace}") };

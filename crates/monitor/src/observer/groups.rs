@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::topics::ObservedTopics;
-use super::{ObservedFeature, ObserverOptions, extended};
+use super::{ObservedFeature, ObserverOptions, extended, matches_name};
 use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX, SHARE_QUERIES_MAX};
 
 /// So many unread offsets at the end of an idle partition may all be markers of transactions.
@@ -378,12 +378,9 @@ impl GroupBasis<'_> {
     /// The wait from which a group is stalled.
     fn patience(&self, group: &SurveyedGroup, usual_wait: Duration) -> Duration {
         let id = group.id.as_str();
-        let matches = |name: &String| {
-            name.strip_suffix('*').map_or(name == id, |start| id.starts_with(start))
-        };
         if group.idle_ms >= RETIRED_AFTER_MS
             || self.features.iter().any(|feature| feature.watches_group(id))
-            || self.options.ignored_groups.iter().any(matches)
+            || self.options.ignored_groups.iter().any(|pattern| matches_name(pattern, id))
         {
             return Duration::MAX;
         }

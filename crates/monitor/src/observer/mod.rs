@@ -8,14 +8,16 @@
 //! The survey asks this controller alone, which answers only while a majority confirms it. So a controller that has lost
 //! its term withdraws its figures when it learns that, and at the latest when its next observation fails.
 //!
-//! # Nothing is stored
+//! # Only losses are stored
 //!
-//! A new leader begins anew: plots are empty, counters start at 0, and a group has to stall for the whole time again.
+//! A new leader begins anew: plots are empty, counters start at 0, and a group or a job has to stall for the whole time
+//! again. The records that jobs have lost or rejected are counted in documents.
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `topics`, `skew`, `groups`, `steps`, `namespaces`, `purge`, `totals` | the figures |
+//! | `topics`, `skew`, `groups`, `namespaces`, `purge`, `totals` | the figures |
 //! | `features` | the figures, findings and series that a feature adds |
+//! | `jobs` | the status of all background jobs, from the facts that features report |
 //! | `checks` | the findings, as pure functions of the figures |
 //! | `series` | the metrics, within their bounds |
 
@@ -23,11 +25,11 @@ mod checks;
 mod commands;
 mod features;
 mod groups;
+mod jobs;
 mod namespaces;
 mod purge;
 mod series;
 mod skew;
-mod steps;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -37,6 +39,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ottla_control_api::namespace_limits::NamespaceUsage;
 use ottla_control_api::view::WatchEvent;
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{
@@ -48,10 +51,11 @@ use ottla_model::TopicId;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::ClusterMetrics;
 use serde::Serialize;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 use self::groups::ObservedGroups;
+use self::jobs::{JobBasis, ObservedJobs};
 use self::namespaces::ObservedNamespaces;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
@@ -65,8 +69,13 @@ use crate::prices::zone_crossings;
 use crate::{BrokerReport, ClusterReporter};
 
 pub use self::checks::is_notable;
-pub use self::features::{FeatureSurvey, ObservedFeature};
+pub use self::commands::command as suggested_command;
+pub use self::features::{FeatureSurvey, ObservedFeature, SeriesBasis, TopicOffsets};
 pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
+pub use self::jobs::{
+    GuardedJob, InputEnd, JobActivity, JobCounts, JobFacts, JobFigures, JobGuard, JobLossFigures,
+    JobProgressFigures, JobRules, JobState, LossLedger,
+};
 pub use self::namespaces::{NamespaceFigures, RecordFigures, TagFigures};
 pub use self::topics::TopicFigures;
 pub use self::totals::{HistoryPoint, LevelFigures, StorageFigures};
@@ -80,6 +89,8 @@ pub struct ObserverOptions {
     pub stall_time: Duration,
     /// Groups that never are; a final `*` matches any rest.
     pub ignored_groups: Vec<String>,
+    /// Jobs that are never stalled or behind, as `KIND/NAME`; a final `*` matches any rest.
+    pub ignored_jobs: Vec<String>,
     /// The age at which a transaction is stuck.
     pub transaction_time: Duration,
     /// Topics with series of their own.
@@ -119,8 +130,25 @@ struct ObservedAdditions {
     features: Vec<Arc<dyn ObservedFeature>>,
     /// The topics that links write.
     mirrors: BTreeSet<TopicId>,
-    /// The findings about step inputs.
-    steps: Vec<Finding>,
+    jobs: ObservedJobs,
+}
+
+impl ObservedAdditions {
+    /// The features and their jobs at the next observation.
+    async fn next(
+        &self,
+        survey: FeatureSurvey<'_>,
+        namespaces: &NamespaceUsage,
+        options: &ObserverOptions,
+    ) -> Result<Self, CallError> {
+        let mut features = Vec::new();
+        for feature in &self.features {
+            features.push(feature.next(survey).await?);
+        }
+        let basis = JobBasis { previous: &self.jobs, namespaces, options, time_ms: survey.time_ms };
+        let jobs = ObservedJobs::survey(survey, &features, basis).await?;
+        Ok(Self { features, mirrors: BTreeSet::new(), jobs })
+    }
 }
 
 /// Measures the cluster while this node's controller leads.
@@ -135,6 +163,8 @@ pub struct Observer {
     latest: watch::Sender<Option<Arc<Observation>>>,
     /// One set of series is in memory at a time, however many scrapers ask.
     rendering: Arc<Semaphore>,
+    /// Ends the pause before the next observation.
+    is_renewal_wanted: Notify,
 }
 
 impl Observer {
@@ -155,6 +185,7 @@ impl Observer {
             leadership: OnceLock::new(),
             latest,
             rendering,
+            is_renewal_wanted: Notify::new(),
         })
     }
 
@@ -205,7 +236,11 @@ impl Observer {
             }
             // At a start, the leader is a moment ahead of the brokers.
             let is_early = previous.brokers.is_empty() && previous.history.len() < 3;
-            delay(if is_early { LEADERSHIP_POLL } else { self.options.interval }).await;
+            let pause = if is_early { LEADERSHIP_POLL } else { self.options.interval };
+            // Renewals can shorten the pause only this far.
+            delay(LEADERSHIP_POLL).await;
+            let rest = pause.saturating_sub(LEADERSHIP_POLL);
+            let _elapsed = timeout(rest, self.is_renewal_wanted.notified()).await;
         }
     }
 
@@ -236,11 +271,11 @@ impl Observer {
             return Err(CallError::ShuttingDown);
         };
         let jobs = control.ask(queries::jobs()).await?;
-        let survey = FeatureSurvey { control, view: &view, jobs: &jobs, time_ms: seen.time_ms };
-        for feature in &previous.added.features {
-            seen.added.features.push(feature.next(survey).await?);
-        }
-        seen.added.steps = steps::survey(control, &seen.topics, seen.time_ms).await?;
+        let usage = control.ask(queries::namespace_usage()).await?;
+        let time_ms = seen.time_ms;
+        let survey =
+            FeatureSurvey { control, view: &view, jobs: &jobs, time_ms, topics: &seen.topics };
+        seen.added = previous.added.next(survey, &usage, options).await?;
         seen.topics.hot_partitions = skew::hot_partitions(&seen, previous);
         for mirror in
             view.topics.iter().filter(|topic| topic.configs.contains_key(MirrorConfigs::LINK))
@@ -264,7 +299,6 @@ impl Observer {
         seen.tables = control.crowded_tables().await?;
         seen.transactions = control.transactions(None, true).await?;
         seen.average_requests(previous);
-        let usage = control.ask(queries::namespace_usage()).await?;
         let topics = view.topics.iter().map(Arc::as_ref);
         seen.namespaces =
             ObservedNamespaces::of(&seen, topics, usage, &previous.namespaces, options.topics_max);
@@ -321,6 +355,19 @@ impl Observer {
                     .map(|(id, one)| (id, &one.figures, one.figures.topics.len())),
             ),
             ObservedPart::Group(id) => reply(&seen.groups.past(&id)),
+            ObservedPart::Jobs(from) => {
+                // The texts of a job weigh as much as this many topics of a group.
+                page(seen.added.jobs.from(from).map(|(key, job)| (key, job, 20)))
+            }
+            ObservedPart::Renewal => {
+                let asked_ms = self.clock.now().0;
+                self.is_renewal_wanted.notify_one();
+                let is_new = |seen: &Option<Arc<Observation>>| {
+                    seen.as_ref().is_some_and(|seen| seen.time_ms >= asked_ms)
+                };
+                drop(timeout(FIRST_OBSERVATION_WAIT, latest.wait_for(is_new)).await);
+                reply(&())
+            }
             ObservedPart::Namespaces(from) => {
                 let namespaces = seen.namespaces.by_name.range(from..);
                 page(namespaces.map(|(name, observed)| {
@@ -340,11 +387,9 @@ impl Observer {
 }
 
 /// The first items of a list. Each comes with its key, and the number of topics in it.
-fn page<'a, T: Serialize + 'a>(
-    items: impl Iterator<Item = (&'a String, &'a T, usize)>,
-) -> InspectionReply {
+fn page<'a, T: Serialize>(items: impl Iterator<Item = (&'a String, T, usize)>) -> InspectionReply {
     const ITEM_BYTES: usize = 200;
-    let (mut page, mut bytes): (ObservedPage<&T>, usize) = ((Vec::new(), None), 0);
+    let (mut page, mut bytes): (ObservedPage<T>, usize) = ((Vec::new(), None), 0);
     for (key, item, topics) in items {
         if bytes >= PAGE_BYTES {
             page.1 = Some(key.clone());
@@ -354,6 +399,11 @@ fn page<'a, T: Serialize + 'a>(
         page.0.push(item);
     }
     reply(&page)
+}
+
+/// Whether a name is that of a pattern. A final `*` in the pattern matches any rest.
+fn matches_name(pattern: &str, name: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
 }
 
 /// A plot with one more point.

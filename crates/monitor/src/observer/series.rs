@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use ottla_telemetry::metrics::{ClusterMetrics, MonitorMetrics};
 
-use super::{Observation, ObserverOptions};
+use super::{Observation, ObserverOptions, SeriesBasis};
 use crate::health::{CATALOG, Diagnosis};
 
 /// The label of the topics without series of their own. No topic can have this name.
@@ -51,9 +51,11 @@ pub(super) fn named(seen: &Observation, options: &ObserverOptions) -> ClusterMet
     }
     add_topics(&metrics, seen, options.partitions_max);
     add_groups(&metrics, seen, options);
+    let basis = SeriesBasis { options, now_ms: seen.time_ms, jobs: &seen.added.jobs };
     for feature in &seen.added.features {
-        feature.add_series(&metrics, options, seen.time_ms);
+        feature.add_series(&metrics, basis);
     }
+    seen.added.jobs.add_series(&metrics, options.topics_max);
     seen.namespaces.add_series(&metrics, options.topics_max);
     metrics
 }

@@ -38,6 +38,8 @@ pub(super) struct ObservedTopic {
     pub figures: TopicFigures,
     /// The log start and the high watermark of each partition.
     pub bounds: Vec<[i64; 2]>,
+    /// The last stable offset of each partition.
+    pub stable_ends: Vec<i64>,
     /// Produced bytes, produced records and fetched bytes; `None` without series of its own.
     pub totals: Option<[u64; 3]>,
 }
@@ -78,7 +80,9 @@ impl ObservedTopics {
             ..TopicFigures::default()
         };
         self.names.insert(id, name.to_string());
-        self.by_name.insert(name.to_string(), ObservedTopic { figures, bounds, totals: None });
+        let stable_ends = partitions.iter().map(|(bounds, _)| bounds.last_stable.0).collect();
+        let topic = ObservedTopic { figures, bounds, stable_ends, totals: None };
+        self.by_name.insert(name.to_string(), topic);
     }
 
     /// Gives series to the `max` largest topics, and adds the traffic of all brokers.

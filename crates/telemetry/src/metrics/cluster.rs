@@ -4,6 +4,7 @@ use prometheus::Registry;
 
 use super::define::{MetricInfo, group};
 use super::handle::{CounterVec, FloatGaugeVec, Gauge, GaugeVec};
+use super::job_status::JobStatusMetrics;
 use super::pipelines::PipelineGauges;
 use super::sampled::{SampledMetric, render, sample};
 
@@ -25,7 +26,7 @@ group! {
         /// Lower bound on the age of a group's oldest unread record in a topic.
         lag_seconds: GaugeVec<2> = "ottla_group_lag_seconds", labels ["group", "topic"];
         /// Items beyond the limits of `[monitoring]`, by kind: topic, group (with one topic),
-        /// partition, offset, namespace, tag, pipeline.
+        /// partition, offset, namespace, tag, pipeline, job.
         omitted: GaugeVec<1> = "ottla_observer_omitted", labels ["kind"];
     }
 }
@@ -109,6 +110,8 @@ pub struct ClusterMetrics {
     pub own: NamedMetrics,
     /// The names of kafka_exporter.
     pub exporter: ExporterMetrics,
+    /// The status of all jobs.
+    pub jobs: JobStatusMetrics,
     /// The Iceberg tables.
     pub tables: TableMetrics,
     /// The pipelines.
@@ -124,6 +127,7 @@ impl Default for ClusterMetrics {
         Self {
             own: NamedMetrics::register(&registry),
             exporter: ExporterMetrics::register(&registry),
+            jobs: JobStatusMetrics::register(&registry),
             tables: TableMetrics::register(&registry),
             pipelines: PipelineGauges::register(&registry),
             namespaces: NamespaceMetrics::register(&registry),
@@ -148,6 +152,7 @@ impl ClusterMetrics {
         [
             NamedMetrics::inventory(),
             NamespaceMetrics::inventory(),
+            JobStatusMetrics::inventory(),
             TableMetrics::inventory(),
             PipelineGauges::inventory(),
             ExporterMetrics::inventory(),

@@ -161,6 +161,11 @@ impl<const N: usize> GaugeVec<N> {
         Gauge(self.0.get_metric_with_label_values(&values.map(label_value)).expect(LABELS))
     }
 
+    /// Removes the series with these label values, if it exists.
+    pub fn remove(&self, values: [&str; N]) {
+        drop(self.0.remove_label_values(&values.map(label_value)));
+    }
+
     /// Removes all series.
     pub fn clear(&self) {
         self.0.reset();

@@ -17,7 +17,8 @@ group! {
         hand_overs: CounterVec<1> = "ottla_job_hand_overs_total", labels ["kind"];
         /// Time that the workers of stored jobs have waited for the node's memory budget for jobs.
         memory_wait: SecondsCounter = "ottla_job_memory_wait_seconds_total";
-        /// Offsets that a link has not copied, as of its worker's last report. Only the leader reports links.
+        /// Offsets that a link has not copied, as of its worker's last measurement. The series is absent instead of
+        /// 0 while the lag is unknown. Only the leader reports links.
         link_lag: GaugeVec<1> = "ottla_link_lag_records", labels ["link"];
         /// The time for which the oldest of them has been known, or for which the link has not reached its source.
         link_lag_seconds: GaugeVec<1> = "ottla_link_lag_seconds", labels ["link"];

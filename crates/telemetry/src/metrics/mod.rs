@@ -23,6 +23,7 @@ mod fetch;
 mod handle;
 mod http;
 mod inline;
+mod job_status;
 mod jobs;
 mod kafka;
 mod memory;
@@ -53,6 +54,7 @@ pub use handle::{
 };
 pub use http::HttpMetrics;
 pub use inline::InlineMetrics;
+pub use job_status::JobStatusMetrics;
 pub use jobs::JobMetrics;
 pub use kafka::KafkaMetrics;
 pub use memory::MemoryMetrics;

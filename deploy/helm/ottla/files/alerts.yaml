@@ -262,6 +262,22 @@ groups:
           summary: Iceberg tables do not follow their topics.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
 
+      - alert: OttlaJobFailing
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"job_failing|job_stalled|job_rejects_input"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A background job fails, makes no progress, or rejects most of its records.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
+
+      - alert: OttlaJobLostRecords
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="job_lost_records"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: A background job has lost records, and nobody has acknowledged that.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#job_lost_records
+
       - alert: OttlaGroupStalled
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="group_stalled"}) > 0
         for: 5m

@@ -28,6 +28,7 @@ import { topicLink } from './topics.js'
  * @property {number} mirrored_topics
  * @property {number} lag_records
  * @property {number} lag_seconds
+ * @property {boolean} is_lag_known
  * @property {number?} last_contact_ms
  * @property {string?} error
  * @property {string[]} problems
@@ -52,8 +53,8 @@ const LINK_COLUMNS = [
   ['State', stateBadge],
   ['Source', ({ settings }) => settings.source.join(', ')],
   ['>Mirrored topics', summary => count(summary.mirrored_topics)],
-  ['>Lag in records', summary => count(summary.lag_records)],
-  ['>Lag in time', summary => duration(summary.lag_seconds)],
+  ['>Lag in records', summary => summary.is_lag_known ? count(summary.lag_records) : 'unknown'],
+  ['>Lag in time', summary => summary.is_lag_known ? duration(summary.lag_seconds) : '–'],
   ['>Problems', ({ problems }) => problems.length ? badge('warning', count(problems.length)) : '0']
 ]
 
@@ -135,11 +136,11 @@ function oneLink (name) {
     const isStale = !status.is_current && status.state !== 'switched' && status.last_contact_ms !== null
     return [
       status.error && message('critical', status.error),
-      isStale && message('neutral', `The lag is that of the last contact with the source, at ${utc(status.last_contact_ms)} UTC.`),
+      isStale && message('neutral', `At the last contact with the source, at ${utc(status.last_contact_ms)} UTC, the lag was ${count(status.lag_records)} records.`),
       tiles([
         ['State', stateBadge(status)],
-        ['Lag in records', count(status.lag_records)],
-        ['Lag in time', duration(status.lag_seconds)],
+        ['Lag in records', status.is_lag_known ? count(status.lag_records) : 'unknown'],
+        ['Lag in time', status.is_lag_known ? duration(status.lag_seconds) : '–'],
         ['Mirrored topics', count(status.mirrored_topics)],
         ['Broker', status.node ?? '–']
       ]),

@@ -12,6 +12,7 @@ use ottla_wire::batch;
 use tokio::time::timeout;
 
 use super::{FoundLink, Links, belongs_to, distance, find, topics_of};
+use crate::checkpoint::LinkCheckpoint;
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::{LinkInventory, TopicRelation, conflict, pending_check, stop_notice};
 use crate::limits::{AGED_PARTITIONS_MAX, STATUS_TIME_MAX};
@@ -68,6 +69,7 @@ impl Links {
             let late = || Err(LinkError::of_source("it has not answered in time"));
             if let Err(error) = measured.unwrap_or_else(|_| late()) {
                 status.link.error.get_or_insert(error.message);
+                status.link.is_lag_known = false;
             }
         }
         Ok(status)
@@ -82,6 +84,8 @@ impl Links {
         let mut source = SourceCluster::new(&self.open(found)?);
         let inventory = LinkInventory::take(&mut source, mirrors).await?;
         let mut lag = MeasuredLag::take(&mut source, mirrors, &inventory).await?;
+        let missing = inventory.missing(&source.link);
+        let denied = source.first_denied(&missing).await?;
         let now = self.service.now();
         let oldest = lag.oldest_missing(&mut source, &mut status.link.problems).await;
         let health = LinkHealth::decode(&found.status.entry.checkpoint.bytes);
@@ -91,6 +95,7 @@ impl Links {
         let reported = is_reported.then_some(TimestampMs(known_since));
         let oldest = oldest.filter(|oldest| *oldest <= now).or(reported).unwrap_or(now);
         status.is_current = true;
+        status.link.is_lag_known = denied.is_none();
         status.source_records = lag.source_records;
         status.link.last_contact_ms = Some(now.0);
         status.link.lag_seconds = now.0.saturating_sub(oldest.0).max(0) as f64 / 1_000.0;
@@ -188,9 +193,12 @@ impl MeasuredLag {
 
 fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
     let entry = &found.status.entry;
-    let health = LinkHealth::decode(&entry.checkpoint.bytes);
+    let checkpoint = LinkCheckpoint::decode(&entry.checkpoint.bytes);
     let mirrored_topics = topics.iter().filter(|topic| topic.settings.is_mirrored).count();
-    let error = entry.failure.as_deref().map(str::to_owned).or(health.source_error);
+    let error = entry.failure.as_deref().or(checkpoint.error()).map(str::to_owned);
+    let is_measured =
+        checkpoint.knows_lag() && found.status.lease.is_some() && entry.failure.is_none();
+    let health = checkpoint.health;
     let state = match entry.is_paused {
         true if mirrored_topics == 0 && !topics.is_empty() => LinkPhase::Switched,
         true => LinkPhase::Paused,
@@ -210,6 +218,7 @@ fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
         mirrored_topics,
         lag_records: if is_over { 0 } else { health.lag_records },
         lag_seconds: if is_over { 0.0 } else { health.lag_ms as f64 / 1_000.0 },
+        is_lag_known: is_over || is_measured,
         last_contact_ms: Some(health.contact.0).filter(|time| *time > 0),
         error: error.filter(|_| !entry.is_paused),
         problems: notices.chain(health.problems.into_iter().filter(|_| !is_over)).collect(),

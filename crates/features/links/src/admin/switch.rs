@@ -17,6 +17,7 @@ use ottla_service::{Caller, MirrorService, Service};
 use super::plan::ONLY_AT_OTTLA;
 use super::status::MeasuredLag;
 use super::{Links, find, job_of, named_topics};
+use crate::checkpoint::LinkCheckpoint;
 use crate::configs::copy_configs;
 use crate::error::{LinkError, LinkErrorKind, LinkResult};
 use crate::extras::{ExtrasTarget, copy_extras};
@@ -105,7 +106,7 @@ impl Links {
         mirrors.confirm().await?;
         let mut report = SwitchReport { switched, aborted_transactions, ..SwitchReport::default() };
         if !wanted.is_empty() {
-            let health = job.map(|job| LinkHealth::decode(&job.entry.checkpoint.bytes));
+            let health = job.map(|job| LinkCheckpoint::decode(&job.entry.checkpoint.bytes));
             report.may_be_missing =
                 losses(health.unwrap_or_default(), &wanted, self.service.now().0);
         }
@@ -314,7 +315,15 @@ async fn switch(
 }
 
 /// The things that a failover may have left at the source.
-fn losses(health: LinkHealth, topics: &[Arc<TopicInfo>], now_ms: i64) -> Vec<String> {
+fn losses(checkpoint: LinkCheckpoint, topics: &[Arc<TopicInfo>], now_ms: i64) -> Vec<String> {
+    let blind =
+        checkpoint.progress.and_then(|progress| progress.error.filter(|_| progress.end.is_none()));
+    let blind = blind.map(|error| {
+        format!(
+            "an unknown number of further records, because the link's last report says: {error}"
+        )
+    });
+    let health = checkpoint.health;
     let records = match health.contact.0 {
         0 => "all records that are not here: no report of the link tells their number".to_owned(),
         contact => format!(
@@ -335,5 +344,11 @@ fn losses(health: LinkHealth, topics: &[Arc<TopicInfo>], now_ms: i64) -> Vec<Str
         format!("if the source is Ottla: {ONLY_AT_OTTLA}"),
     ];
     let unchecked = topics.iter().filter_map(|topic| pending_check(topic));
-    general.into_iter().chain(stopped).chain(unchecked).chain(health.problems).collect()
+    general
+        .into_iter()
+        .chain(blind)
+        .chain(stopped)
+        .chain(unchecked)
+        .chain(health.problems)
+        .collect()
 }

@@ -184,6 +184,7 @@ fn backlog(status: &LinkStatus, waited: Duration) -> Result<Option<String>, Fail
             return unhealthy(format!("link {name} is paused; run `ottla link resume {name}`"));
         }
         _ if !status.is_current => error.clone().or(Some("the source has not answered".to_owned())),
+        _ if !status.link.is_lag_known => Some("the source denies DESCRIBE on a topic".to_owned()),
         _ if pending > 0 => Some(format!("{} to create", counted(pending, "topic"))),
         _ if *lag_records == 0 || keeps_up => None,
         _ => Some(format!("{} and {lag_seconds:.1} s behind", counted(lag_records, "record"))),

@@ -105,8 +105,8 @@ pub fn list(links: &[LinkSummary]) -> String {
             word(link.state),
             link.settings.source.join(","),
             link.mirrored_topics.to_string(),
-            link.lag_records.to_string(),
-            format!("{:.1}", link.lag_seconds),
+            if link.is_lag_known { link.lag_records.to_string() } else { "unknown".to_owned() },
+            if link.is_lag_known { format!("{:.1}", link.lag_seconds) } else { "-".to_owned() },
             link.problems.len().to_string(),
         ]
     };
@@ -122,7 +122,17 @@ pub fn status(status: &LinkStatus) -> String {
     let node = link.node.map(|node| format!(" on node {node}")).unwrap_or_default();
     let rate = link.settings.rate.map(|rate| format!(", at most {}/s", ByteSize(rate)));
     let source = link.settings.source.join(",");
-    let is_stale = !is_current && link.mirrored_topics > 0;
+    let measured = format!("{}, {:.1} s", counted(link.lag_records, "record"), link.lag_seconds);
+    let lag = match link.is_lag_known {
+        _ if !is_current && link.mirrored_topics > 0 => {
+            format!("lag: unknown; {measured} at the last report; the source has not answered now")
+        }
+        false if *is_current => {
+            format!("lag: unknown; {measured} in the topics that the source shows")
+        }
+        false => "lag: unknown".to_owned(),
+        true => format!("lag: {measured}"),
+    };
     let rows = topics.iter().map(|topic| {
         let lag = topic.lag_records.map_or("-".to_owned(), |lag| lag.to_string());
         [topic.name.clone(), word(topic.state), topic.partitions.to_string(), lag]
@@ -134,12 +144,7 @@ pub fn status(status: &LinkStatus) -> String {
             link.source_cluster,
             rate.unwrap_or_default()
         )),
-        line(format!(
-            "lag: {}, {:.1} s{}",
-            counted(link.lag_records, "record"),
-            link.lag_seconds,
-            if is_stale { " at the last report; the source has not answered now" } else { "" }
-        )),
+        line(lag),
         link.error.iter().map(|error| line(format!("error: {error}"))).collect(),
         "\n".to_owned(),
         headed(["TOPIC", "STATE", ">PARTITIONS", ">LAG"], rows),

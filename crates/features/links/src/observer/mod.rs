@@ -6,16 +6,25 @@ mod checks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_control_api::view::{ClusterView, TopicInfo};
 use ottla_control_api::{
-    CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, LinkHealth, MirrorConfigs,
-    TypedCalls as _, queries,
+    CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, MirrorConfigs, TypedCalls as _,
+    queries,
 };
 use ottla_monitor::health::Finding;
-use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions, seconds_since};
+use ottla_monitor::observer::{
+    FeatureSurvey, InputEnd, JobActivity, JobCounts, JobFacts, JobRules, ObservedFeature,
+    ObserverOptions, seconds_since, suggested_command,
+};
 use ottla_telemetry::Metrics;
+
+use crate::checkpoint::{LinkCheckpoint, SourceGap};
+use crate::limits::{LINK_UNASSIGNED_MAX, PARTITION_BYTES};
+use crate::reports::EXPIRED;
+use crate::settings::StoredLink;
 
 /// The state of a link's job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,7 +42,9 @@ pub(super) enum LinkJobState {
 #[derive(Debug, Default)]
 pub(super) struct ObservedLink {
     pub job: LinkJobState,
-    pub health: LinkHealth,
+    pub checkpoint: LinkCheckpoint,
+    /// The facts that its stored job has by itself.
+    pub stored: Option<JobFacts>,
     /// The last failure of its job, unless that has worked since.
     pub failure: Option<String>,
     /// The names of its mirrors.
@@ -52,10 +63,54 @@ pub(super) struct ObservedLinks {
 }
 
 impl ObservedLink {
-    /// The reason why it copies nothing, unless it is paused.
+    /// The reason why it does not copy everything, unless it is paused.
     pub fn error(&self) -> Option<&str> {
-        let error = self.failure.as_deref().or(self.health.source_error.as_deref());
+        let error = self.failure.as_deref().or(self.checkpoint.error());
         error.filter(|_| self.job != LinkJobState::Paused)
+    }
+
+    /// The things that it should copy and cannot. The gaps of its source are losses, which an operator acknowledges.
+    pub fn problems(&self) -> impl Iterator<Item = &String> {
+        let is_counted = self.checkpoint.progress.is_some();
+        self.checkpoint
+            .health
+            .problems
+            .iter()
+            .filter(move |line| !(is_counted && line.ends_with(EXPIRED)))
+    }
+
+    fn knows_lag(&self) -> bool {
+        self.job == LinkJobState::Running && self.failure.is_none() && self.checkpoint.knows_lag()
+    }
+
+    fn facts(&self) -> Option<JobFacts> {
+        let mut facts = self.stored.clone()?;
+        let LinkCheckpoint { health, progress } = &self.checkpoint;
+        match self.error() {
+            _ if self.is_switched() => facts.activity = JobActivity::Stopped,
+            Some(error) => facts.activity = JobActivity::failing(error),
+            None => {}
+        }
+        // A worker of 0.4.0 reports no position, so nothing shows whether it moves.
+        facts.is_held_back = progress.is_none();
+        let progress = progress.clone();
+        facts.input = self.knows_lag().then(|| InputEnd {
+            end: progress.as_ref().and_then(|progress| progress.end).unwrap_or(health.lag_records),
+            lag: health.lag_records,
+            overtaken: 0,
+            waited: Some(Duration::from_millis(health.lag_ms)),
+        });
+        if let Some(progress) = progress {
+            facts.position = Some(progress.position);
+            facts.progress_ms = progress.moved.map(|time| time.0);
+            facts.counts = JobCounts {
+                series: progress.series,
+                lost: progress.lost,
+                last_loss: progress.gaps.first().map(SourceGap::line),
+                ..JobCounts::default()
+            };
+        }
+        Some(facts)
     }
 
     fn is_switched(&self) -> bool {
@@ -64,9 +119,10 @@ impl ObservedLink {
 
     /// The reported lag, or the time for which the link has not reached its source.
     fn lag_seconds(&self, now_ms: i64) -> i64 {
-        let is_cut_off = self.health.source_error.is_some() && self.job != LinkJobState::Paused;
-        let contact = Some(self.health.contact.0).filter(|time| is_cut_off && *time > 0);
-        let reported = (self.health.lag_ms / 1_000).cast_signed();
+        let is_cut_off =
+            self.checkpoint.health.source_error.is_some() && self.job != LinkJobState::Paused;
+        let contact = Some(self.checkpoint.health.contact.0).filter(|time| is_cut_off && *time > 0);
+        let reported = (self.checkpoint.health.lag_ms / 1_000).cast_signed();
         let down = seconds_since(self.down_since_ms, now_ms);
         reported.saturating_add(down).max(seconds_since(contact, now_ms))
     }
@@ -100,14 +156,16 @@ impl ObservedLinks {
         }
     }
 
-    fn add_job(&mut self, JobStatus { entry, lease }: &JobStatus) {
+    fn add_job(&mut self, status: &JobStatus) {
+        let JobStatus { entry, lease } = status;
         let link = self.by_name.entry(entry.definition.name.to_string()).or_default();
         link.job = match lease {
             _ if entry.is_paused => LinkJobState::Paused,
             None => LinkJobState::Unassigned,
             Some(_) => LinkJobState::Running,
         };
-        link.health = LinkHealth::decode(&entry.checkpoint.bytes);
+        link.checkpoint = LinkCheckpoint::decode(&entry.checkpoint.bytes);
+        link.stored = Some(stored_facts(status));
         link.failure = entry.failure.as_deref().map(str::to_owned);
     }
 
@@ -117,7 +175,12 @@ impl ObservedLinks {
             let is_down = match link.job {
                 LinkJobState::Deleted | LinkJobState::Unassigned => true,
                 LinkJobState::Paused => false,
-                LinkJobState::Running => link.failure.is_some(),
+                LinkJobState::Running => {
+                    let is_blind = link.error().is_some() && !link.knows_lag();
+                    // The time without contact counts by itself.
+                    link.failure.is_some()
+                        || (is_blind && link.checkpoint.health.source_error.is_none())
+                }
             };
             let earlier = previous.by_name.get(name).and_then(|link| link.down_since_ms);
             link.down_since_ms = is_down.then(|| earlier.unwrap_or(time_ms));
@@ -131,12 +194,41 @@ impl ObservedLinks {
     }
 }
 
+fn stored_facts(status: &JobStatus) -> JobFacts {
+    let definition = &status.entry.definition;
+    let rules = JobRules {
+        failing_id: "link_failing",
+        failing_remedy: "repair the access to its source, or fail over if the source is lost",
+        behind_id: "link_lagging",
+        behind_remedy: "unless this is its first copy, raise its rate, or divide its topics among links",
+        reports_lasting_failures: true,
+        unassigned_time: LINK_UNASSIGNED_MAX,
+        ..JobRules::new(LINK_JOB_KIND)
+    };
+    // Under a rate limit, one large response is followed by a long pause.
+    let rate = StoredLink::decode(&definition.spec).ok().and_then(|link| link.settings.rate);
+    let pause_seconds = rate.and_then(|rate| (PARTITION_BYTES as u64).checked_div(rate));
+    JobFacts {
+        command: suggested_command("link status", &definition.name, "link list"),
+        usual_delay: Duration::from_secs(pause_seconds.unwrap_or(0)),
+        ..JobFacts::of_stored(rules, &definition.name, status)
+    }
+}
+
 #[async_trait]
 impl ObservedFeature for ObservedLinks {
     async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
         let mut links = Self::survey(survey.control, survey.view, survey.jobs).await?;
         links.follow(self, survey.time_ms);
         Ok(Arc::new(links))
+    }
+
+    fn jobs(&self) -> Vec<JobFacts> {
+        self.by_name.values().filter_map(ObservedLink::facts).collect()
+    }
+
+    fn stored_kind(&self) -> Option<&'static str> {
+        Some(LINK_JOB_KIND)
     }
 
     fn findings(&self, _: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
@@ -151,11 +243,13 @@ impl ObservedFeature for ObservedLinks {
         let metrics = metrics.jobs();
         for (name, link) in self.with_jobs() {
             let set = |value: i64| if link.is_switched() { 0 } else { value };
-            let problems = usize::from(link.error().is_some())
-                + link.stopped.len()
-                + link.health.problems.len();
-            let lag = i64::try_from(link.health.lag_records).unwrap_or(i64::MAX);
-            metrics.link_lag.with([name]).set(set(lag));
+            let problems =
+                usize::from(link.error().is_some()) + link.stopped.len() + link.problems().count();
+            let lag = i64::try_from(link.checkpoint.health.lag_records).unwrap_or(i64::MAX);
+            match lag > 0 || link.knows_lag() || link.is_switched() {
+                true => metrics.link_lag.with([name]).set(set(lag)),
+                false => metrics.link_lag.remove([name]),
+            }
             metrics.link_lag_seconds.with([name]).set(set(link.lag_seconds(now_ms)));
             metrics.link_problems.with([name]).set(set(problems as i64));
             metrics.link_paused.with([name]).set((link.job == LinkJobState::Paused).into());
@@ -173,12 +267,15 @@ impl ObservedFeature for ObservedLinks {
 
 #[cfg(test)]
 mod tests {
+    use ottla_control_api::LinkHealth;
     use ottla_model::TimestampMs;
 
     use super::*;
 
     fn links(job: LinkJobState, health: LinkHealth) -> ObservedLinks {
-        let link = ObservedLink { job, health, mirrors: vec!["t".into()], ..Default::default() };
+        let checkpoint = LinkCheckpoint { health, progress: None };
+        let link =
+            ObservedLink { job, checkpoint, mirrors: vec!["t".into()], ..Default::default() };
         ObservedLinks { by_name: [("east".to_owned(), link)].into(), ..Default::default() }
     }
 
@@ -195,6 +292,7 @@ mod tests {
         let failing = links(LinkJobState::Running, health);
         failing.set_gauges(&metrics, 501_000);
         assert_eq!(lag_seconds(), 500);
+        assert!(!metrics.render().contains("ottla_link_lag_records{"), "it is unknown");
         assert_eq!(metrics.jobs().link_problems.with(["east"]).get(), 1);
 
         let mut deleted = links(LinkJobState::Deleted, LinkHealth::default());

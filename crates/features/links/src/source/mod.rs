@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, MetadataRequest};
 use kafka_protocol::protocol::Request;
@@ -24,6 +25,7 @@ pub use self::fetch::{FetchTerms, SourceFetch, SourcePart, whole_batches};
 pub use self::groups::SourceGroup;
 pub use self::offsets::{EARLIEST, LATEST};
 use crate::error::{LinkError, LinkResult};
+use crate::limits::TOPICS_PER_REQUEST;
 use crate::settings::CheckedLink;
 
 /// A topic of the source.
@@ -184,6 +186,23 @@ impl SourceCluster {
         self.give_back(connection);
         self.know(&metadata.brokers);
         Ok(metadata)
+    }
+
+    /// The first of these topics that the link may not describe. A list of all topics omits those, like deleted ones.
+    pub async fn first_denied(&mut self, names: &[String]) -> LinkResult<Option<String>> {
+        for names in names.chunks(TOPICS_PER_REQUEST) {
+            let named =
+                |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+            let request = MetadataRequest::default()
+                .with_topics(Some(names.iter().map(named).collect()))
+                .with_allow_auto_topic_creation(false);
+            let topics = self.call(None, 9..=12, &request).await?.topics;
+            let code = ResponseError::TopicAuthorizationFailed.code();
+            if let Some(denied) = topics.iter().find(|topic| topic.error_code == code) {
+                return Ok(Some(printable(denied.name.as_deref().map_or("", |name| name))));
+            }
+        }
+        Ok(None)
     }
 
     /// Uses the brokers of metadata from elsewhere.

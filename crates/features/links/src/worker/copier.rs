@@ -26,16 +26,16 @@ use super::health::ProblemSubject;
 use super::memory::{BufferedResponses, covers, is_in_the_way, next_fetch_bytes};
 use super::partition::{FollowedPartition, PartVerdict};
 use super::{CopyPlan, LinkRun};
+use crate::checkpoint::SourceGap;
 use crate::error::{LinkError, LinkResult};
 use crate::limits::{
     CALLS_AT_ONCE, FETCH_BYTES, FETCH_PAUSE, FETCH_PAUSE_PER_PARTITION, FETCH_WAIT, FETCHES_BYTES,
     HEALTH_INTERVAL, OBJECT_BYTES, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
 };
 use crate::records::ComparedRecords;
-use crate::reports::EXPIRED;
 use crate::source::{FetchTerms, SourceCluster, SourceConnection, SourceFetch, SourcePart};
 
-/// The interval at which the lag is measured.
+/// The interval at which lasting errors are noted.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The copier of one link.
@@ -57,8 +57,6 @@ pub struct Copier<'a> {
     uploads: FuturesOrdered<BoxFuture<'static, Result<AppendCopies, MergeError>>>,
     /// The time from which the rate limit allows the next fetch.
     rate_allows: Instant,
-    /// The last gaps that the source's retention has caused.
-    missed: Vec<String>,
 }
 
 /// The fetches from one broker of the source.
@@ -96,7 +94,6 @@ impl<'a> Copier<'a> {
             buffered: BufferedResponses::default(),
             uploads: FuturesOrdered::new(),
             rate_allows: Instant::now(),
-            missed: Vec::new(),
         }
     }
 
@@ -309,6 +306,7 @@ impl<'a> Copier<'a> {
         let mut doubtful = Vec::new();
         let buffered = self.buffer.bytes();
         let mut accepted = 0;
+        let has_started = self.shared.board.has_started(self.plan.hash());
         for ((id, wanted), part) in fetch.ids.iter().zip(&fetch.wanted).zip(parts) {
             accepted += 1;
             // The partition may have moved to another lane, or have begun again.
@@ -316,19 +314,15 @@ impl<'a> Copier<'a> {
                 one.wanted() == wanted.offset && one.leader() == Some(fetch.broker)
             };
             let Some(partition) = self.partitions.get_mut(id).filter(is_current) else { continue };
+            partition.began_at_zero |= has_started;
             match partition.accept(*id, part, &mut self.buffer) {
                 PartVerdict::Continue => {}
                 PartVerdict::Retry => self.shared.is_plan_stale.notify_one(),
                 PartVerdict::Compare(batch) => doubtful.push((*id, batch)),
                 PartVerdict::Missed([from, until]) => {
-                    let line = format!(
-                        "{}: the source has deleted offsets {from} to {} {EXPIRED}",
-                        wanted.partition,
-                        until.plus(-1)
-                    );
-                    tracing::warn!(link = &*self.shared.link.name, "{line}");
-                    self.missed.insert(0, line);
-                    self.missed.truncate(PROBLEMS_MAX / 4);
+                    let gap = SourceGap { place: wanted.partition.to_string(), from, until };
+                    tracing::warn!(link = &*self.shared.link.name, "{}", gap.line());
+                    self.shared.board.add_gap(gap);
                 }
                 PartVerdict::Stop(reason) => self.stop(*id, reason),
             }
@@ -385,6 +379,7 @@ impl<'a> Copier<'a> {
 
     async fn commit(&mut self, uploaded: Result<AppendCopies, MergeError>) -> Result<(), JobError> {
         let append = uploaded?;
+        self.shared.board.until_gaps_stored().await;
         let ends: Vec<(PartitionId, Offset)> = append
             .output
             .extents
@@ -408,8 +403,8 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Notes the lag, and the errors that have lasted.
-    fn survey(&mut self) {
+    /// Notes the errors that have lasted.
+    fn survey(&self) {
         let now = Instant::now();
         let has_lasted = |since: &Instant| now - *since >= HEALTH_INTERVAL;
         let lanes = self
@@ -421,12 +416,7 @@ impl<'a> Copier<'a> {
             .filter(|(_, since)| has_lasted(since))
             .map(|(error, _)| error.to_string())
             .collect();
-        let mut records: u64 = 0;
-        let mut oldest = Duration::ZERO;
-        for partition in self.partitions.values_mut() {
-            let (behind, time) = partition.lag(now);
-            records = records.saturating_add(behind);
-            oldest = oldest.max(time);
+        for partition in self.partitions.values().filter(|partition| partition.leader().is_some()) {
             if let Some((code, _)) = partition.failing.filter(|(_, since)| has_lasted(since))
                 && problems.len() < PROBLEMS_MAX / 4
             {
@@ -437,11 +427,8 @@ impl<'a> Copier<'a> {
                 ));
             }
         }
-        // A worker that has not reached the source knows less than its predecessor.
-        if !self.plan.brokers.is_empty() {
-            self.shared.board.set_lag(records, oldest);
-        }
-        problems.extend(self.missed.iter().cloned());
+        let error = problems.first().map(|problem| format!("cannot fetch: {problem}"));
+        self.shared.board.set_fetch_error(error);
         self.shared.board.set_problems(ProblemSubject::Records, problems);
     }
 }

@@ -7,6 +7,7 @@
 //! | `tombstones` | checks compacted mirrors that the source's key compaction has overtaken |
 //! | `offsets` | copies the offsets of groups |
 //! | `extras` | copies ACLs, quotas and schemas |
+//! | `lag` | measures the distance from the source |
 //! | `health` | stores the lag and the problems as the job's checkpoint |
 //!
 //! An error of the source ends no loop: each repeats its round, and the checkpoint has the reason. An error of this cluster
@@ -16,6 +17,7 @@ mod copier;
 mod extras;
 mod fetcher;
 mod health;
+mod lag;
 mod memory;
 mod offsets;
 mod partition;
@@ -27,7 +29,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ottla_control_api::{LINK_JOB_KIND, LinkHealth};
+use ottla_control_api::LINK_JOB_KIND;
 use ottla_format::command::WorkOwner;
 use ottla_jobs::{
     Job, JobError, JobKind, JobMemoryAccount, JobProgress, JobRun, JobStep, JobTerms,
@@ -41,6 +43,7 @@ use tokio::time::Instant;
 use self::copier::Copier;
 use self::health::HealthBoard;
 use self::tombstones::UncheckedMirrors;
+use crate::checkpoint::LinkCheckpoint;
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::MirroredTopic;
 use crate::limits::PAUSE_PER_WORK;
@@ -78,6 +81,17 @@ struct LinkJob {
 struct CopyPlan {
     brokers: BTreeMap<i32, HostPort>,
     topics: Vec<MirroredTopic>,
+    /// The topics that have a mirror, and that the source does not list.
+    missing: Vec<String>,
+}
+
+impl CopyPlan {
+    /// Differs when a mirror or a partition is added or removed. Topic ids are random.
+    fn hash(&self) -> u64 {
+        let mirrors = self.topics.iter().map(|topic| &topic.local);
+        let parts = mirrors.map(|topic| (topic.id.0 as u64).wrapping_mul(topic.partitions as u64));
+        parts.fold(1, u64::wrapping_add)
+    }
 }
 
 /// The parts that the loops of one step share.
@@ -105,7 +119,10 @@ impl Job for LinkJob {
             owner: definition.owner.clone().ok_or(LinkError::invalid("the link has no owner"))?,
             plan: watch::Sender::default(),
             is_plan_stale: Notify::new(),
-            board: HealthBoard::new(LinkHealth::decode(run.checkpoint())),
+            board: HealthBoard::new(
+                LinkCheckpoint::decode(run.checkpoint()),
+                self.parts.random.u64(),
+            ),
             unchecked: UncheckedMirrors::default(),
             memory: run.memory(),
         };
@@ -116,6 +133,7 @@ impl Job for LinkJob {
             biased;
             error = Box::pin(health::report(&shared, run)) => Err(error),
             never = Box::pin(topics::follow(&shared)) => never,
+            never = Box::pin(lag::measure(&shared)) => never,
             never = Box::pin(offsets::follow(&shared)) => never,
             never = Box::pin(tombstones::check(&shared)) => never,
             never = Box::pin(extras::follow(&shared)) => never,

@@ -66,7 +66,9 @@ impl TopicFollower<'_> {
         let topics = inventory.mirrored();
         let planned: BTreeSet<TopicId> = topics.iter().map(|topic| topic.local.id).collect();
         let brokers = inventory.metadata.brokers.clone();
-        self.shared.plan.send_replace(Arc::new(CopyPlan { brokers, topics: topics.clone() }));
+        let missing = inventory.missing(&self.shared.link);
+        let plan = CopyPlan { brokers, topics: topics.clone(), missing };
+        self.shared.plan.send_replace(Arc::new(plan));
         self.shared.board.retain_stops(|topic| planned.contains(&topic));
         let epoch = inventory.metadata.leader_epoch;
         if epoch > mirrors.leader_epoch() {

@@ -1,46 +1,11 @@
-//! Checks of pipelines. A paused one has no findings.
+//! The checks of pipelines beyond those of every job. A paused one has no findings.
 
 use ottla_model::{counted, printable};
 use ottla_monitor::health::Finding;
-use ottla_monitor::observer::{ObserverOptions, seconds_since};
+use ottla_monitor::observer::ObserverOptions;
 
 use super::{ObservedPipeline, ObservedPipelines};
 use crate::PipelineNames;
-use crate::limits::PIPELINE_LOSS_REPORTED;
-
-pub(super) fn failing(
-    seen: &ObservedPipelines,
-    options: &ObserverOptions,
-    now_ms: i64,
-) -> Vec<Finding> {
-    let found = unpaused(seen).filter_map(|pipeline| {
-        let error = pipeline.error()?;
-        let seconds = seconds_since(pipeline.failing_since_ms, now_ms);
-        let message = format!("{} has been failing for {seconds} s", title(pipeline));
-        let remedy = "remove the cause; it continues by itself";
-        (seconds.unsigned_abs() >= options.stall_time.as_secs()).then(|| {
-            Finding::new("pipeline_failing", None, message, remedy)
-                .with_evidence([printable(error)])
-                .with_command(command("describe", pipeline))
-        })
-    });
-    found.collect()
-}
-
-pub(super) fn losing_records(seen: &ObservedPipelines, now_ms: i64) -> Vec<Finding> {
-    let found = unpaused(seen).filter_map(|pipeline| {
-        let loss = pipeline.figures.last_loss.as_ref()?;
-        let seconds = seconds_since(Some(loss.time), now_ms);
-        let message = format!("records were deleted before {} read them", title(pipeline));
-        let remedy = "produce them again if you can; add workers, or raise maxRunning";
-        (seconds.unsigned_abs() < PIPELINE_LOSS_REPORTED.as_secs()).then(|| {
-            Finding::new("pipeline_loses_records", None, message, remedy)
-                .with_evidence([printable(&loss.message)])
-                .with_command(command("describe", pipeline))
-        })
-    });
-    found.collect()
-}
 
 pub(super) fn stages_without_workers(
     seen: &ObservedPipelines,
@@ -100,7 +65,10 @@ fn title(ObservedPipeline { namespace, name, .. }: &ObservedPipeline) -> String 
 }
 
 /// The names of pipelines and namespaces need no quotes.
-fn command(verb: &str, ObservedPipeline { namespace, name, .. }: &ObservedPipeline) -> String {
+pub(super) fn command(
+    verb: &str,
+    ObservedPipeline { namespace, name, .. }: &ObservedPipeline,
+) -> String {
     match namespace.is_default() {
         true => format!("ottla pipeline {verb} {name}"),
         false => format!("ottla pipeline {verb} {name} --namespace {namespace}"),

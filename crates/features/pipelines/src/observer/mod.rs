@@ -1,4 +1,4 @@
-//! The pipelines of the cluster, from the checkpoints of their jobs.
+//! The pipelines of the cluster, from the checkpoints of their jobs, their stored progress and the offsets of their sources.
 //!
 //! Only the engine knows whether a stage has workers, because those of a REST queue are members of no group.
 
@@ -8,13 +8,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ottla_control_api::{CallError, ControlPlane, JobStatus, JobSummary, TypedCalls as _, queries};
+use ottla_control_api::{CallError, JobStatus, TypedCalls as _, queries};
+use ottla_format::command::DocumentRange;
+use ottla_format::owned::OwnerKeys;
 use ottla_model::NamespaceName;
 use ottla_monitor::health::Finding;
-use ottla_monitor::observer::{FeatureSurvey, ObservedFeature, ObserverOptions, seconds_since};
+use ottla_monitor::observer::{
+    FeatureSurvey, JobActivity, JobCounts, JobFacts, JobGuard, JobRules, ObservedFeature,
+    ObserverOptions, SeriesBasis, seconds_since,
+};
 use ottla_telemetry::metrics::{ClusterMetrics, PipelineGauges};
 
 use crate::reports::{EngineHealth, PipelineCounts, StageHealth};
+use crate::stored::{self, PROGRESS_KEY, PipelineProgress};
 use crate::{PIPELINE_KIND, PipelineNames};
 
 #[derive(Debug, Default)]
@@ -25,8 +31,7 @@ pub(super) struct ObservedPipeline {
     pub is_paused: bool,
     /// The reason why its engine should work and does not.
     pub outage: Option<String>,
-    /// The first of the consecutive observations with an error.
-    pub failing_since_ms: Option<i64>,
+    facts: Option<JobFacts>,
     /// The last observation in which its engine did not work.
     stopped_at_ms: Option<i64>,
 }
@@ -51,6 +56,48 @@ impl ObservedPipeline {
         }
     }
 
+    /// `progress` is stored with each commit, so the lag and the losses do not depend on a report of the engine.
+    fn measure(
+        &self,
+        status: &JobStatus,
+        progress: Option<&PipelineProgress>,
+        survey: FeatureSurvey<'_>,
+    ) -> JobFacts {
+        let rules = JobRules {
+            failing_id: "pipeline_failing",
+            failing_remedy: "remove the cause; it continues by itself",
+            behind_remedy: "add workers, raise maxRunning, or raise the quotas of its owner",
+            loss_id: "pipeline_loses_records",
+            rejected_id: None,
+            ..JobRules::new(PIPELINE_KIND)
+        };
+        let stored_name = format!("{}{}", self.namespace.prefix(), self.name);
+        let mut facts = JobFacts {
+            guard: JobGuard::TransactionalId(status.entry.definition.name.to_string()),
+            command: checks::command("describe", self),
+            ..JobFacts::of_stored(rules, &stored_name, status)
+        };
+        if let (JobActivity::Working, Some(error)) = (&facts.activity, self.error()) {
+            facts.activity = JobActivity::failing(error);
+        }
+        let Some(PipelineProgress { state_topic, source, counts, last_loss, .. }) = progress else {
+            return facts;
+        };
+        let offsets = source.offsets.iter().map(|offset| offset.unsigned_abs());
+        facts.position = Some(offsets.fold(0, u64::saturating_add));
+        facts.input = survey.offsets(source.topic).map(|topic| topic.input_from(&source.offsets));
+        // The engine starts no instance beyond maxRunning. `stage_without_workers` reports instances that cannot end.
+        facts.is_held_back = counts.running > 0;
+        facts.counts = JobCounts {
+            series: state_topic.0 as u64,
+            accepted: counts.completed,
+            rejected: counts.failed,
+            lost: counts.lost,
+            last_loss: last_loss.as_ref().map(|loss| loss.message.clone()),
+        };
+        facts
+    }
+
     /// The reason why it does not work, or does not read its source. A paused one has none.
     pub fn error(&self) -> Option<&str> {
         self.outage.as_deref().or(self.figures.source_error.as_deref()).filter(|_| !self.is_paused)
@@ -72,7 +119,9 @@ impl ObservedPipeline {
             metrics.instances.with([namespace, name, state]).set(gauge(count));
         }
         metrics.lost.with(labels).set(gauge(lost));
-        metrics.source_lag.with(labels).set(gauge(self.figures.source_lag));
+        if let Some(input) = self.facts.as_ref().and_then(|facts| facts.input) {
+            metrics.source_lag.with(labels).set(gauge(input.lag));
+        }
         metrics.paused.with(labels).set(self.is_paused.into());
         metrics.failing.with(labels).set(self.error().is_some().into());
         for stage in &self.figures.stages {
@@ -91,25 +140,29 @@ impl ObservedPipeline {
 }
 
 impl ObservedPipelines {
-    pub async fn survey(
-        control: &dyn ControlPlane,
-        jobs: &[JobSummary],
-    ) -> Result<Self, CallError> {
+    pub async fn survey(survey: FeatureSurvey<'_>) -> Result<Self, CallError> {
+        let listed: Vec<_> =
+            survey.jobs.iter().filter(|listed| *listed.kind == *PIPELINE_KIND).collect();
+        let keys = listed.iter().map(|listed| OwnerKeys(&listed.name).document(PROGRESS_KEY));
+        let documents = survey.documents(keys.map(DocumentRange::Key).collect()).await?;
         let mut pipelines = Self::default();
-        for listed in jobs.iter().filter(|listed| *listed.kind == *PIPELINE_KIND) {
-            if let Some(status) = control.ask(queries::job(listed.job)).await? {
-                pipelines.0.insert(listed.name.to_string(), ObservedPipeline::of_job(&status));
-            }
+        for (listed, document) in listed.into_iter().zip(documents) {
+            let Some(status) = survey.control.ask(queries::job(listed.job)).await? else {
+                continue;
+            };
+            let progress: Option<PipelineProgress> =
+                document.first().and_then(|entry| stored::decode(&entry.value, "progress").ok());
+            let mut pipeline = ObservedPipeline::of_job(&status);
+            pipeline.facts = Some(pipeline.measure(&status, progress.as_ref(), survey));
+            pipelines.0.insert(listed.name.to_string(), pipeline);
         }
         Ok(pipelines)
     }
 
-    /// Continues the pauses and the errors of the previous observation.
+    /// Continues the pauses of the previous observation.
     pub fn follow(&mut self, previous: &Self, time_ms: i64) {
         for (job, pipeline) in &mut self.0 {
             let earlier = previous.0.get(job);
-            let failing_since = earlier.and_then(|earlier| earlier.failing_since_ms);
-            pipeline.failing_since_ms = pipeline.error().map(|_| failing_since.unwrap_or(time_ms));
             pipeline.stopped_at_ms = match pipeline.is_paused || pipeline.outage.is_some() {
                 true => Some(time_ms),
                 false => earlier.and_then(|earlier| earlier.stopped_at_ms),
@@ -121,19 +174,22 @@ impl ObservedPipelines {
 #[async_trait]
 impl ObservedFeature for ObservedPipelines {
     async fn next(&self, survey: FeatureSurvey<'_>) -> Result<Arc<dyn ObservedFeature>, CallError> {
-        let mut pipelines = Self::survey(survey.control, survey.jobs).await?;
+        let mut pipelines = Self::survey(survey).await?;
         pipelines.follow(self, survey.time_ms);
         Ok(Arc::new(pipelines))
     }
 
+    fn jobs(&self) -> Vec<JobFacts> {
+        self.0.values().filter_map(|pipeline| pipeline.facts.clone()).collect()
+    }
+
+    fn stored_kind(&self) -> Option<&'static str> {
+        Some(PIPELINE_KIND)
+    }
+
     fn findings(&self, options: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
-        [
-            checks::failing(self, options, now_ms),
-            checks::losing_records(self, now_ms),
-            checks::stages_without_workers(self, options, now_ms),
-            checks::with_failed_instances(self),
-        ]
-        .concat()
+        [checks::stages_without_workers(self, options, now_ms), checks::with_failed_instances(self)]
+            .concat()
     }
 
     /// A stage has a consumer group and a share group. Workers use only one of the two, so the other would seem stalled.
@@ -147,7 +203,8 @@ impl ObservedFeature for ObservedPipelines {
     }
 
     /// Only the pipelines whose stages fit into the limit of topics have series.
-    fn add_series(&self, metrics: &ClusterMetrics, options: &ObserverOptions, now_ms: i64) {
+    fn add_series(&self, metrics: &ClusterMetrics, basis: SeriesBasis<'_>) {
+        let SeriesBasis { options, now_ms, .. } = basis;
         let mut stages_left = options.topics_max;
         for pipeline in self.0.values() {
             match stages_left.checked_sub(pipeline.figures.stages.len()) {

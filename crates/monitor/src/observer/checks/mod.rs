@@ -25,7 +25,6 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::deletions(seen).into_iter().collect(),
         storage::purge(seen).into_iter().collect(),
         tables::crowded(seen),
-        seen.added.steps.clone(),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         namespaces::at_hard_limits(seen),
@@ -45,5 +44,5 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         clients::tiny_batches(seen).into_iter().collect(),
     ];
     let own = by_check.into_iter().flat_map(|found| found.into_iter().take(FINDINGS_PER_ID_MAX));
-    own.chain(features::findings(&seen.added.features, options, seen.time_ms)).collect()
+    own.chain(features::findings(&seen.added, options, seen.time_ms)).collect()
 }

@@ -8,8 +8,6 @@
 
 mod gaps;
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use ottla_control_api::MirrorPosition;
@@ -37,10 +35,10 @@ pub struct FollowedPartition {
     pub is_verified: bool,
     /// The source's log start, while the deleted offsets before it are not skipped.
     resumes_at: Option<Offset>,
-    /// The source's log start and high watermark in the last response.
-    seen: [Offset; 2],
-    /// A high watermark that is not committed here, with the time at which it was seen.
-    awaited: Option<(Offset, Instant)>,
+    /// The source's high watermark in the last response.
+    seen_end: Offset,
+    /// Whether the source is known to have had offset 0 while the mirror existed.
+    pub began_at_zero: bool,
     /// The time since which the source ends before the copy.
     shorter_since: Option<Instant>,
     /// The error of the last response, and the time since which there are errors.
@@ -86,8 +84,8 @@ impl FollowedPartition {
             leader_epoch: None,
             is_verified: false,
             resumes_at: None,
-            seen: [offset; 2],
-            awaited: None,
+            seen_end: offset,
+            began_at_zero: false,
             shorter_since: None,
             failing: None,
         }
@@ -115,20 +113,9 @@ impl FollowedPartition {
         self.resumes_at.unwrap_or(self.end.offset.plus(-i64::from(looks_back)))
     }
 
-    /// The offsets that are not committed here, and the time for which the oldest of them has been known.
-    pub fn lag(&mut self, now: Instant) -> (u64, Duration) {
-        let [start, end] = self.seen;
-        self.awaited.take_if(|(awaited, _)| *awaited <= self.committed || end <= self.committed);
-        let records = end.0.saturating_sub(start.max(self.committed).0).max(0).unsigned_abs();
-        if records > 0 {
-            self.awaited.get_or_insert((end, now));
-        }
-        (records, self.awaited.map_or(Duration::ZERO, |(_, since)| now - since))
-    }
-
     /// Whether it has all records that the source had at the last response.
     pub fn is_complete(&self) -> bool {
-        self.is_verified && self.end.offset >= self.seen[1]
+        self.is_verified && self.end.offset >= self.seen_end
     }
 
     /// Takes the response to a fetch at [`Self::wanted`].
@@ -177,7 +164,7 @@ impl FollowedPartition {
         let before = self.resumes_at.unwrap_or(self.end.offset);
         self.resumes_at = Some(log_start);
         self.shorter_since = None;
-        match Offset::ZERO < before && before < log_start {
+        match (self.began_at_zero || Offset::ZERO < before) && before < log_start {
             true => PartVerdict::Missed([before, log_start]),
             false => PartVerdict::Continue,
         }
@@ -214,7 +201,7 @@ impl FollowedPartition {
         buffer: &mut CopyBuffer,
     ) -> Result<PartVerdict, String> {
         self.shorter_since = None;
-        self.seen = [part.log_start, part.high_watermark];
+        self.seen_end = part.high_watermark;
         self.skip_deleted(id, part, buffer)?;
         self.is_verified |= self.end.is_empty;
         for (place, batch) in part.batches().enumerate() {

@@ -98,3 +98,11 @@ fn offsets_that_the_source_has_deleted_are_reported_and_skipped() {
         assert_eq!(partition.wanted(), Offset(start));
     }
 }
+
+#[test]
+fn an_empty_mirror_has_lost_the_first_records_if_it_existed_before_their_deletion() {
+    let error_code = ResponseError::OffsetOutOfRange.code();
+    let outside = SourcePart { error_code, log_start: Offset(50), ..SourcePart::default() };
+    let mut partition = FollowedPartition { began_at_zero: true, ..followed(0) };
+    assert_eq!(accept(&mut partition, &outside), PartVerdict::Missed([Offset(0), Offset(50)]));
+}

@@ -1,0 +1,130 @@
+//! The stored count of one job's lost and rejected records, and of those that an operator has acknowledged.
+//!
+//! The ledger is a document of its own, so it outlives the job, and any job that takes the same name continues it. The
+//! observer adds to it, and an acknowledgement changes it through a broker. Both write on the condition that it is unchanged.
+
+use bytes::Bytes;
+use ottla_format::command::DocumentRange;
+use serde::{Deserialize, Serialize};
+
+use super::{JobCounts, JobGuard};
+use crate::limits::{JOB_LOSS_BYTES_MAX, REJECTED_STREAK_MIN};
+
+const KEY_PREFIX: &str = "job\0";
+
+/// The value of the document, as JSON. `docs/formats/jobs.md` describes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LossLedger {
+    /// Tells the job's namespace from an earlier one of that name. It is empty for `default`.
+    pub(super) namespace_id: String,
+    pub(super) guard: JobGuard,
+    /// The series of the job's own count of losses.
+    series: u64,
+    /// The highest value of that count. The losses up to it are part of `lost`.
+    counted: u64,
+    pub(super) lost: u64,
+    acknowledged_lost: u64,
+    pub(super) last_loss_ms: Option<i64>,
+    pub(super) last_loss: Option<String>,
+    pub(super) rejected: u64,
+    acknowledged_rejected: u64,
+    /// The rejected records since the job last accepted most of its input.
+    pub(super) rejected_streak: u64,
+    /// The job's accepted records at the last change of the ledger.
+    accepted: u64,
+}
+
+impl LossLedger {
+    pub(super) fn new(namespace_id: String) -> Self {
+        Self { namespace_id, ..Self::default() }
+    }
+
+    /// The key of the ledger of a job.
+    pub fn key(kind: &str, stored_name: &str) -> String {
+        format!("{KEY_PREFIX}{kind}\0{stored_name}")
+    }
+
+    /// The kind and the stored name in a key.
+    pub(super) fn parse_key(key: &str) -> Option<(&str, &str)> {
+        key.strip_prefix(KEY_PREFIX)?.split_once('\0')
+    }
+
+    pub(super) fn all() -> DocumentRange {
+        DocumentRange::Prefix(KEY_PREFIX.into())
+    }
+
+    /// The range that has only the document with a [key](super::GuardedJob::key).
+    pub fn at(key: &str) -> DocumentRange {
+        DocumentRange::Key(key.into())
+    }
+
+    /// The value of its document.
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has only texts and numbers").into()
+    }
+
+    /// Reads a document; `None` if it is damaged.
+    pub fn decode(value: &[u8]) -> Option<Self> {
+        serde_json::from_slice(value).ok()
+    }
+
+    /// The lost records that no operator has acknowledged.
+    pub fn unacknowledged_lost(&self) -> u64 {
+        self.lost.saturating_sub(self.acknowledged_lost)
+    }
+
+    /// The same of the rejected records.
+    pub fn unacknowledged_rejected(&self) -> u64 {
+        self.rejected.saturating_sub(self.acknowledged_rejected)
+    }
+
+    /// Whether most of the job's latest records were rejected.
+    pub fn is_rejecting(&self) -> bool {
+        self.rejected_streak >= REJECTED_STREAK_MIN
+    }
+
+    /// Ends the reports of the records that are lost and rejected so far.
+    pub fn acknowledge(&mut self) {
+        self.acknowledged_lost = self.lost;
+        self.acknowledged_rejected = self.rejected;
+        self.rejected_streak = 0;
+    }
+
+    /// Whether it has anything that is worth a document.
+    pub(super) fn has_entries(&self) -> bool {
+        self.lost > 0 || self.rejected > 0
+    }
+
+    /// Adds the losses that the ledger lacks. `earlier_accepted` is the job's count at the previous observation.
+    pub(super) fn add(&mut self, counts: &JobCounts, earlier_accepted: Option<u64>, time_ms: i64) {
+        let before = self.clone();
+        if counts.series != self.series {
+            self.series = counts.series;
+            self.counted = 0;
+        }
+        if counts.lost > self.counted {
+            self.lost = self.lost.saturating_add(counts.lost - self.counted);
+            self.counted = counts.lost;
+            self.last_loss_ms = Some(time_ms);
+            let shortened =
+                |text: &str| text[..text.floor_char_boundary(JOB_LOSS_BYTES_MAX)].into();
+            self.last_loss = counts.last_loss.as_deref().map(shortened);
+        }
+        let newly_rejected = counts.rejected.saturating_sub(self.rejected);
+        let newly_accepted =
+            counts.accepted.saturating_sub(earlier_accepted.unwrap_or(self.accepted));
+        if newly_rejected > newly_accepted {
+            self.rejected_streak = self.rejected_streak.saturating_add(newly_rejected);
+        } else if newly_accepted > 0 {
+            self.rejected_streak = 0;
+        }
+        self.rejected = counts.rejected;
+        self.acknowledged_rejected = self.acknowledged_rejected.min(self.rejected);
+        self.rejected_streak = self.rejected_streak.min(self.unacknowledged_rejected());
+        // A job that only accepts records costs no write.
+        if *self != before {
+            self.accepted = counts.accepted;
+        }
+    }
+}
