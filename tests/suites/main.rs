@@ -24,6 +24,7 @@ mod health;
 mod history;
 mod identity;
 mod interfaces;
+mod job_status;
 mod kill;
 mod late_requests;
 mod library;

@@ -9,6 +9,7 @@ import { aliases } from './pages/aliases.js'
 import { brokers } from './pages/brokers.js'
 import { clients } from './pages/clients.js'
 import { groups } from './pages/groups.js'
+import { jobs } from './pages/jobs.js'
 import { namespaces } from './pages/namespaces.js'
 import { overview } from './pages/overview.js'
 import { records } from './pages/records.js'
@@ -18,8 +19,8 @@ import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 import { enteredNamespace, isInside, switchNamespace } from './scope.js'
 
-const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, ...clusterPages, clients, brokers, storage, security, namespaces }))
-const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, ...namespacePages, security, namespaces }))
+const CLUSTER_PAGES = new Map(Object.entries({ overview, topics, aliases, records, schemas, groups, ...clusterPages, jobs, clients, brokers, storage, security, namespaces }))
+const NAMESPACE_PAGES = new Map(Object.entries({ topics, aliases, records, schemas, groups, ...namespacePages, jobs, security, namespaces }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]

@@ -77,3 +77,6 @@ pub const NAMESPACE_NAMES_MAX: usize = 1_000;
 
 /// The wait for the use and the cost of a namespace. Its description is complete without them.
 pub const NAMESPACE_FIGURES_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The attempts to acknowledge the losses of a job. The observer changes their count at most once in each observation.
+pub const ACKNOWLEDGEMENT_ATTEMPTS_MAX: usize = 5;

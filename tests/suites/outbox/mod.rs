@@ -10,6 +10,7 @@ mod refused;
 mod rights;
 mod rows;
 mod set_up;
+mod status;
 
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ use ottla_tests::wait::Wait;
 use tokio::process::Command;
 
 use super::*;
+use crate::job_status::until_job;
 
 const COMPACTED: [(&str, &str); 4] = [
     ("cleanup.policy", "compact"),
@@ -179,6 +180,9 @@ async fn trimmed_records_are_an_error_after_a_true_beginning_of_the_step() -> Re
     expect_loss(&input, 1, "offsets 2 to 3 were deleted before a step had them").await?;
     let input = factory.input(NAME, config().skip_deleted()).await?;
     ensure!(numbers(&next_step(&input).await?) == [6]);
+    send(&ottla, of_partition_1(7..10).collect()).await?;
+    let job = until_job(&server, "step-input", |job| job["progress"]["lag"] == 3).await?;
+    ensure!(job["losses"]["unacknowledgedLost"] == 2, "{job}");
     scratch.done();
     Ok(())
 }

@@ -46,6 +46,7 @@ const FILES: &[ConsoleFile] = console_files![
     "pages/reset.js",
     "pages/namespaces.js",
     "pages/aliases.js",
+    "pages/jobs.js",
     "pages/clients.js",
     "pages/storage.js",
     "pages/security.js",

@@ -9,8 +9,8 @@ use ottla_model::JobId;
 use ottla_operations::jobs::{MergeRun, merge_all, merge_plan, merge_status};
 use ottla_operations::{ControlAccess, Intent};
 
-use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
+use crate::cli::storage_job::{StorageJobCommand, node_text, pause, print_objects, print_run, row};
 
 /// The examples in the help of `ottla merge`.
 pub const EXAMPLES: &[Examples] = &[
@@ -26,7 +26,7 @@ pub const EXAMPLES: &[Examples] = &[
 #[derive(Debug, Subcommand)]
 pub enum MergeCommand {
     #[command(flatten)]
-    Job(JobCommand),
+    Job(StorageJobCommand),
     /// Run all pending merges now in this process, even if the job is paused.
     ///
     /// Exit 3 if some objects could not be read, or some batches could not be rewritten.
@@ -36,18 +36,22 @@ pub enum MergeCommand {
 /// Runs a command about the merge.
 pub fn run_merge(command: MergeCommand) -> Result<(), Failure> {
     match command {
-        MergeCommand::Job(JobCommand::Status(args)) => {
+        MergeCommand::Job(StorageJobCommand::Status(args)) => {
             with_control(&args.target, Intent::Read, async |access| {
                 status(access, args.output).await
             })
         }
-        MergeCommand::Job(JobCommand::Plan(args)) => {
+        MergeCommand::Job(StorageJobCommand::Plan(args)) => {
             with_control(&args.target, Intent::Read, async |access| {
                 print_objects(&merge_plan(access).await?, args.output)
             })
         }
-        MergeCommand::Job(JobCommand::Pause(args)) => pause(&args, ("merge", JobId::MERGE), true),
-        MergeCommand::Job(JobCommand::Resume(args)) => pause(&args, ("merge", JobId::MERGE), false),
+        MergeCommand::Job(StorageJobCommand::Pause(args)) => {
+            pause(&args, ("merge", JobId::MERGE), true)
+        }
+        MergeCommand::Job(StorageJobCommand::Resume(args)) => {
+            pause(&args, ("merge", JobId::MERGE), false)
+        }
         MergeCommand::Run(args) => with_access(&args.target, Intent::Change, async |access, _| {
             print_run("MergeRun", with_progress(merge_all(access)).await?, run_text, args.output)
         }),

@@ -30,6 +30,7 @@ mod quota;
 mod schema;
 mod server;
 mod storage;
+mod storage_job;
 mod sweep;
 #[cfg(test)]
 mod target_tests;
@@ -129,6 +130,11 @@ pub enum Subcommands {
     /// cluster.
     #[command(subcommand)]
     Cut(CutCommand),
+    /// Show the state, lag and losses of links, tables, pipelines, relays and all other background jobs.
+    ///
+    /// These commands use the admin listener of a broker.
+    #[command(subcommand)]
+    Job(job::JobCommand),
     /// Manage the subjects and schemas of the schema registry, and import another registry.
     ///
     /// These commands need `registry.listen` on the brokers, or --schema-registry.
@@ -265,6 +271,7 @@ fn all_examples() -> Vec<Examples> {
         group::EXAMPLES,
         txn::EXAMPLES,
         cut::EXAMPLES,
+        job::EXAMPLES,
         schema::EXAMPLES,
         namespace::EXAMPLES,
         alias::EXAMPLES,
@@ -322,6 +329,7 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Group(command) => group::run_group(&command),
         Subcommands::Txn(command) => txn::run_txn(&command),
         Subcommands::Cut(command) => cut::run_cut(&command),
+        Subcommands::Job(command) => job::run_job(&command),
         Subcommands::Schema(command) => schema::run_schema(&command),
         Subcommands::Namespace(command) => namespace::run_namespace(&command),
         Subcommands::Alias(command) => alias::run_alias(&command),

@@ -14,8 +14,8 @@ use ottla_operations::jobs::{
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 use ottla_telemetry::logs;
 
-use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
+use crate::cli::storage_job::{StorageJobCommand, node_text, pause, print_objects, print_run, row};
 
 /// The examples in the help of `ottla sweep`.
 pub const EXAMPLES: &[Examples] = &[
@@ -38,7 +38,7 @@ pub const EXAMPLES: &[Examples] = &[
 #[derive(Debug, Subcommand)]
 pub enum SweepCommand {
     #[command(flatten)]
-    Job(JobCommand),
+    Job(StorageJobCommand),
     /// Run all pending deletions now in this process, even if the job is paused.
     ///
     /// This deletes the unreferenced (condemned) objects that are due, and uploads that were never
@@ -71,18 +71,22 @@ pub enum SweepCommand {
 /// Runs a command about the sweep.
 pub fn run_sweep(command: SweepCommand) -> Result<(), Failure> {
     match command {
-        SweepCommand::Job(JobCommand::Status(args)) => {
+        SweepCommand::Job(StorageJobCommand::Status(args)) => {
             with_control(&args.target, Intent::Read, async |access| {
                 status(access, args.output).await
             })
         }
-        SweepCommand::Job(JobCommand::Plan(args)) => {
+        SweepCommand::Job(StorageJobCommand::Plan(args)) => {
             with_control(&args.target, Intent::Read, async |access| {
                 print_objects(&sweep_plan(access).await?, args.output)
             })
         }
-        SweepCommand::Job(JobCommand::Pause(args)) => pause(&args, ("sweep", JobId::SWEEP), true),
-        SweepCommand::Job(JobCommand::Resume(args)) => pause(&args, ("sweep", JobId::SWEEP), false),
+        SweepCommand::Job(StorageJobCommand::Pause(args)) => {
+            pause(&args, ("sweep", JobId::SWEEP), true)
+        }
+        SweepCommand::Job(StorageJobCommand::Resume(args)) => {
+            pause(&args, ("sweep", JobId::SWEEP), false)
+        }
         SweepCommand::Run { force, foreign, dry_run, yes, args } => {
             let StorageArgs { output, mut target } = args;
             let log = target.take_log_settings()?;

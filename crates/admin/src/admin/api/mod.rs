@@ -14,6 +14,7 @@ mod dependents;
 mod error;
 mod events;
 mod groups;
+mod jobs;
 mod list;
 mod login;
 mod namespaces;
@@ -73,6 +74,7 @@ pub use self::cluster::{
 pub use self::cuts::{CutName, CutQuery, CutRequest};
 pub use self::dependents::{DependentList, DependentsFinder, DependentsQuery, TopicDependent};
 pub use self::error::{ApiError, ApiResult};
+pub use self::jobs::{AcknowledgedRecords, NamedJob};
 pub use self::list::{ApiList, ListQuery, PageLimit, UpTo, all_pages};
 pub use self::openapi::openapi;
 pub use self::operation::{

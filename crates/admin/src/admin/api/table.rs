@@ -3,15 +3,15 @@
 use ottla_client::cuts::{CutCreation, CutList, CutPage};
 use ottla_monitor::health::Diagnosis;
 use ottla_monitor::inspection::NodeDiagnostics;
-use ottla_monitor::observer::{HistoryPoint, StorageFigures};
+use ottla_monitor::observer::{HistoryPoint, JobFigures, StorageFigures};
 
 use super::ApiRight::{
-    Administer, ByAcl, Change, Cluster, Login, Open, Records, Session, User, Write,
+    Administer, ByAcl, Change, Cluster, Login, Open, Operate, Records, Session, User, Write,
 };
 use super::list::{ApiList, ListQuery};
 use super::operation::{NoFields, OPEN_SESSION};
 use super::{
-    aliases, cluster, cuts, dependents, events, groups, login, namespaces, openapi, produce,
+    aliases, cluster, cuts, dependents, events, groups, jobs, login, namespaces, openapi, produce,
     records, reset, schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{Alter, Describe};
@@ -110,6 +110,12 @@ api_operations! {
     "GET /v1/offset-reset", Namespace, ByAcl => reset::preview_reset;
     /// Commits offsets of a group without members. Needs READ on the group and on the topics.
     "POST /v1/offset-reset", Namespace, Change => reset::apply_reset;
+    /// The background jobs that the user may describe. With DESCRIBE on the cluster, also those of other namespaces.
+    "GET /v1/jobs", Namespace, ByAcl => jobs::list_jobs
+        as LIST_JOBS: ListQuery => ApiList<JobFigures>;
+    /// Ends the findings about the records that a job has lost or rejected so far. Needs ALTER on the cluster.
+    "POST /v1/job-acknowledgement", Namespace, Operate("AcknowledgeJob") => jobs::acknowledge_job
+        as ACKNOWLEDGE_JOB: jobs::NamedJob => jobs::AcknowledgedRecords;
     /// The cuts, the oldest first. Needs DESCRIBE on the cluster.
     "GET /v1/cuts", WholeCluster, ByAcl => cuts::list_cuts
         as LIST_CUTS: NoFields => CutList;

@@ -24,6 +24,7 @@ const COMMAND_ALIASES: &[CommandAliases] = &[
     ("group", &["groups", "consumer-groups"]),
     ("txn", &["txns", "transaction", "transactions"]),
     ("cut", &["cuts"]),
+    ("job", &["jobs"]),
     ("node", &["nodes", "broker", "brokers"]),
     ("namespace", &["namespaces", "ns"]),
     ("alias", &["aliases"]),
@@ -87,9 +88,9 @@ const WAITING_FOR_A_STORE: [&str; 3] =
     ["ottla controller restore", "ottla controller prepare", "ottla object-store check"];
 
 /// The commands that work inside one namespace, by their first words. All others are about the whole cluster.
-const WITHIN_A_NAMESPACE: [&str; 12] = [
+const WITHIN_A_NAMESPACE: [&str; 13] = [
     "topic", "group", "txn", "schema", "alias", "user", "acl", "quota", "apply", "export", "bench",
-    "profile",
+    "profile", "job",
 ];
 
 /// Commands that run as long as their input, their topic or their own duration.

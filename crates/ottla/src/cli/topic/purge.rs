@@ -10,8 +10,8 @@ use ottla_operations::Intent;
 use ottla_operations::jobs::{MergeRun, PurgeOptions, PurgeReport, purge_all};
 use serde::Serialize;
 
-use crate::cli::job::print_run;
 use crate::cli::storage::{StorageArgs, with_access};
+use crate::cli::storage_job::print_run;
 
 /// The arguments of `ottla topic purge`.
 #[derive(Debug, Args)]
