@@ -17,7 +17,7 @@ import { enteredNamespace, isInside } from '../scope.js'
  * @property {string?} owner
  * @property {number?} node
  * @property {{ unit: string, lag: number?, lagSeconds: number?, lastProgressMs: number? }} progress
- * @property {{ lost: number, unacknowledgedLost: number, rejected: number, unacknowledgedRejected: number, lastLoss: string? }} losses
+ * @property {{ lost: number, unacknowledgedLost: number, hasUncountedLoss: boolean, rejected: number, unacknowledgedRejected: number, lastLoss: string? }} losses
  */
 
 const STATE_TONES = new Map(Object.entries({ running: 'healthy', failing: 'critical', stalled: 'critical', rejecting: 'critical', unassigned: 'warning', behind: 'warning' }))
@@ -37,7 +37,7 @@ const lossCount = (total, unacknowledged) => unacknowledged > 0 ? badge('warning
 
 export function jobs () {
   /** @param {Job} job */
-  const acknowledgeButton = job => job.losses.unacknowledgedLost + job.losses.unacknowledgedRejected > 0 &&
+  const acknowledgeButton = job => (job.losses.unacknowledgedLost + job.losses.unacknowledgedRejected > 0 || job.losses.hasUncountedLoss) &&
     action('Acknowledge', () => acknowledgeDialog(job).then(card.refresh), '.plain', `Acknowledge ${job.kind} ${job.name}`)
   /** @type {[string, (job: Job) => unknown][]} */
   const columns = [
@@ -49,7 +49,7 @@ export function jobs () {
     ['>Lag', lagText],
     ['>Lag in time', ({ progress }) => progress.lagSeconds === null ? '–' : duration(progress.lagSeconds)],
     ['Last progress (UTC)', ({ progress }) => progress.lastProgressMs === null ? '–' : utc(progress.lastProgressMs)],
-    ['>Lost', ({ losses }) => lossCount(losses.lost, losses.unacknowledgedLost)],
+    ['>Lost', ({ losses }) => losses.hasUncountedLoss ? badge('warning', `${count(losses.lost)}+`) : lossCount(losses.lost, losses.unacknowledgedLost)],
     ['>Rejected', ({ losses }) => lossCount(losses.rejected, losses.unacknowledgedRejected)],
     ['>Change', acknowledgeButton]
   ]
@@ -65,7 +65,7 @@ function acknowledgeDialog ({ kind, name, namespace, losses }) {
   }
   const flag = namespace === 'default' || (isInside() && !enteredNamespace()) ? '' : `--namespace ${namespace} `
   const content = [
-    message('warning', `this job has lost ${counted(losses.unacknowledgedLost, 'record')}, and rejected ${count(losses.unacknowledgedRejected)}.`),
+    message('warning', `this job has lost ${losses.hasUncountedLoss ? 'at least ' : ''}${counted(losses.unacknowledgedLost, 'record')}, and rejected ${count(losses.unacknowledgedRejected)}.`),
     losses.lastLoss && h('p', losses.lastLoss),
     h('p', 'An acknowledgement ends the findings about them. It brings no record back, and a later loss is reported again.'),
     command(`ottla job acknowledge ${flag}${kind} ${argument(name)}`)

@@ -140,6 +140,7 @@ fn counts_of(report: &WorkerReport) -> JobCounts {
         rejected: report.rejected,
         lost: report.lost,
         last_loss: (report.unit == ProgressUnit::Steps).then(|| dropped.to_owned()),
+        last_loss_ms: None,
     }
 }
 

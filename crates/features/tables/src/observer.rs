@@ -55,7 +55,7 @@ fn stopped_table(name: &str, record: Option<&TableRecord>) -> JobFacts {
             accepted: status.rows,
             rejected: status.error_rows.unwrap_or(0),
             lost: status.missed_records,
-            last_loss: None,
+            ..JobCounts::default()
         },
         ..JobFacts::new(rules(), name)
     }

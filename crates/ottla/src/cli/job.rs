@@ -31,7 +31,7 @@ pub enum JobCommand {
     /// List the jobs with their state, their lag and their losses.
     ///
     /// The figures are those of the leader's last observation. LOST and REJECTED count the records
-    /// that are not acknowledged; `-o json` has the totals too.
+    /// that are not acknowledged; `-o json` has the totals too. A `+` marks a further loss of unknown size.
     List {
         /// Show only the jobs of this kind, such as link, table, pipeline, outbox or step-input.
         #[arg(long)]
@@ -101,7 +101,11 @@ fn row(job: &JobFigures) -> [String; 10] {
         lag_text(&job.progress),
         cell(job.progress.lag_seconds),
         cell(job.progress.last_progress_ms.map(|time_ms| utc(TimestampMs(time_ms)))),
-        job.losses.unacknowledged_lost.to_string(),
+        format!(
+            "{}{}",
+            job.losses.unacknowledged_lost,
+            if job.losses.has_uncounted_loss { "+" } else { "" }
+        ),
         job.losses.unacknowledged_rejected.to_string(),
     ]
 }
@@ -120,13 +124,13 @@ async fn acknowledge(args: &NamedJobArgs) -> Result<(), Failure> {
     let acknowledged = admin.ask(ACKNOWLEDGE_JOB, &named).await?;
     let title = printable(&format!("{} {}", args.kind, args.name));
     let change = match acknowledged {
-        AcknowledgedRecords { lost: 0, rejected: 0 } => {
+        AcknowledgedRecords { lost: 0, has_uncounted_loss: false, rejected: 0 } => {
             let message = format!("{title} has no unacknowledged records");
             ChangeReport::unchanged("acknowledge", &args.name, message)
         }
         AcknowledgedRecords { lost, rejected } => ChangeReport::done("acknowledge", &args.name)
             .saying(format!(
-                "acknowledged {} and {} of {title}",
+                "acknowledged {} and {} of {title}{uncounted}",
                 counted(lost, "lost record"),
                 counted(rejected, "rejected record")
             )),

@@ -25,11 +25,14 @@ pub struct NamedJob {
     pub namespace: Option<String>,
 }
 
-/// The records that an acknowledgement has covered. Both are 0 if there was nothing to acknowledge.
+/// The records that an acknowledgement has covered.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct AcknowledgedRecords {
     /// Lost records.
     pub lost: u64,
+    /// Whether there was also a loss of unknown size.
+    pub has_uncounted_loss: bool,
     /// Rejected records.
     pub rejected: u64,
 }
@@ -121,7 +124,10 @@ async fn acknowledge(
         let Some(mut ledger) = stored.first().and_then(|entry| LossLedger::decode(&entry.value))
         else {
             let losses = &job.figures.losses;
-            if losses.unacknowledged_lost == 0 && losses.unacknowledged_rejected == 0 {
+            if losses.unacknowledged_lost == 0
+                && losses.unacknowledged_rejected == 0
+                && !losses.has_uncounted_loss
+            {
                 return Ok(AcknowledgedRecords::default());
             }
             let message = "the loss is not stored yet: repeat this in a moment. If that persists, \
@@ -130,6 +136,7 @@ async fn acknowledge(
         };
         let acknowledged = AcknowledgedRecords {
             lost: ledger.unacknowledged_lost(),
+            has_uncounted_loss: ledger.has_uncounted_loss(),
             rejected: ledger.unacknowledged_rejected(),
         };
         if acknowledged == AcknowledgedRecords::default() {

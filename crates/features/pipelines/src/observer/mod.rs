@@ -19,8 +19,10 @@ use ottla_monitor::observer::{
 };
 use ottla_telemetry::metrics::{ClusterMetrics, PipelineGauges};
 
+use crate::definition::PipelineDefinition;
+use crate::limits::RUNNING_GUARANTEED;
 use crate::reports::{EngineHealth, PipelineCounts, StageHealth};
-use crate::stored::{self, PROGRESS_KEY, PipelineProgress};
+use crate::stored::{self, PROGRESS_KEY, PipelineProgress, version_key};
 use crate::{PIPELINE_KIND, PipelineNames};
 
 #[derive(Debug, Default)]
@@ -86,14 +88,13 @@ impl ObservedPipeline {
         let offsets = source.offsets.iter().map(|offset| offset.unsigned_abs());
         facts.position = Some(offsets.fold(0, u64::saturating_add));
         facts.input = survey.offsets(source.topic).map(|topic| topic.input_from(&source.offsets));
-        // The engine starts no instance beyond maxRunning. `stage_without_workers` reports instances that cannot end.
-        facts.is_held_back = counts.running > 0;
         facts.counts = JobCounts {
             series: state_topic.0 as u64,
             accepted: counts.completed,
             rejected: counts.failed,
             lost: counts.lost,
             last_loss: last_loss.as_ref().map(|loss| loss.message.clone()),
+            last_loss_ms: last_loss.as_ref().map(|loss| loss.time),
         };
         facts
     }
@@ -153,7 +154,13 @@ impl ObservedPipelines {
             let progress: Option<PipelineProgress> =
                 document.first().and_then(|entry| stored::decode(&entry.value, "progress").ok());
             let mut pipeline = ObservedPipeline::of_job(&status);
-            pipeline.facts = Some(pipeline.measure(&status, progress.as_ref(), survey));
+            let mut facts = pipeline.measure(&status, progress.as_ref(), survey);
+            if let Some(progress) =
+                progress.filter(|_| facts.input.is_some_and(|input| input.lag > 0))
+            {
+                facts.is_held_back = is_full(survey, OwnerKeys(&listed.name), &progress).await?;
+            }
+            pipeline.facts = Some(facts);
             pipelines.0.insert(listed.name.to_string(), pipeline);
         }
         Ok(pipelines)
@@ -169,6 +176,20 @@ impl ObservedPipelines {
             };
         }
     }
+}
+
+/// Whether an engine may be starting no instance because too many run. `stage_without_workers` reports those that cannot end.
+async fn is_full(
+    survey: FeatureSurvey<'_>,
+    keys: OwnerKeys<'_>,
+    progress: &PipelineProgress,
+) -> Result<bool, CallError> {
+    let key = keys.document(&version_key(progress.version));
+    let documents = survey.documents(vec![DocumentRange::Key(key)]).await?.concat();
+    let definition: Option<PipelineDefinition> =
+        documents.first().and_then(|entry| serde_json::from_slice(&entry.value).ok());
+    let max_running = definition.map_or(u64::MAX, |definition| definition.max_running.into());
+    Ok(progress.counts.running >= max_running.min(RUNNING_GUARANTEED))
 }
 
 #[async_trait]

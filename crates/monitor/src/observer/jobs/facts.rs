@@ -124,6 +124,8 @@ pub struct JobCounts {
     pub lost: u64,
     /// The last loss in words, if the job knows more than its size.
     pub last_loss: Option<String>,
+    /// The time of that loss, if the job stores it. A new time without a higher count is a loss of unknown size.
+    pub last_loss_ms: Option<i64>,
 }
 
 /// One job at one moment.

@@ -100,6 +100,8 @@ pub struct JobLossFigures {
     pub lost: u64,
     /// The part of `lost` that no operator has acknowledged.
     pub unacknowledged_lost: u64,
+    /// Whether it also has an unacknowledged loss of unknown size, as after the deletion of its input topic.
+    pub has_uncounted_loss: bool,
     /// The records that it has put aside: error rows, dead letters and failed instances.
     pub rejected: u64,
     /// The part of `rejected` that no operator has acknowledged.
@@ -156,6 +158,7 @@ impl TrackedJob {
             losses: JobLossFigures {
                 lost: ledger.lost,
                 unacknowledged_lost: ledger.unacknowledged_lost(),
+                has_uncounted_loss: ledger.has_uncounted_loss(),
                 rejected: ledger.rejected,
                 unacknowledged_rejected: ledger.unacknowledged_rejected(),
                 last_loss_ms: ledger.last_loss_ms,

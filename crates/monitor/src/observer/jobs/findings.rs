@@ -46,8 +46,13 @@ impl TrackedJob {
     }
 
     fn lost(&self) -> Option<Finding> {
-        let lost = Some(self.ledger.unacknowledged_lost()).filter(|lost| *lost > 0)?;
-        let problem = format!("has lost {}", counted(lost, "record"));
+        let lost = self.ledger.unacknowledged_lost();
+        let problem = match self.ledger.has_uncounted_loss() {
+            false if lost == 0 => return None,
+            false => format!("has lost {}", counted(lost, "record")),
+            true if lost == 0 => "may have lost records".to_owned(),
+            true => format!("has lost at least {}", counted(lost, "record")),
+        };
         let remedy = "produce the records again if you can, and then acknowledge the loss";
         let cause = self.ledger.last_loss.as_deref().map(printable);
         let cause = cause.unwrap_or("they were deleted before the job had read them".to_owned());

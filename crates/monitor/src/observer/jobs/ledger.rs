@@ -21,18 +21,29 @@ pub struct LossLedger {
     pub(super) guard: JobGuard,
     /// The series of the job's own count of losses.
     series: u64,
-    /// The highest value of that count. The losses up to it are part of `lost`.
+    /// That count, and the time of the job's last loss, at the last change.
+    reported: ReportedLoss,
+    /// The highest sum of that count and the deleted offsets that the job has yet to notice. The losses up to it are part of `lost`.
     counted: u64,
     pub(super) lost: u64,
     acknowledged_lost: u64,
+    /// Whether a loss of unknown size is not acknowledged.
+    has_uncounted_loss: bool,
     pub(super) last_loss_ms: Option<i64>,
     pub(super) last_loss: Option<String>,
     pub(super) rejected: u64,
     acknowledged_rejected: u64,
     /// The rejected records since the job last accepted most of its input.
     pub(super) rejected_streak: u64,
-    /// The job's accepted records at the last change of the ledger.
+    /// The job's accepted records at the last change of the rejected ones.
     accepted: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReportedLoss {
+    lost: u64,
+    time_ms: Option<i64>,
 }
 
 impl LossLedger {
@@ -74,7 +85,16 @@ impl LossLedger {
         self.lost.saturating_sub(self.acknowledged_lost)
     }
 
-    /// The same of the rejected records.
+    /// Whether a loss of unknown size is not acknowledged.
+    pub fn has_uncounted_loss(&self) -> bool {
+        self.has_uncounted_loss
+    }
+
+    pub(super) fn has_unacknowledged_loss(&self) -> bool {
+        self.unacknowledged_lost() > 0 || self.has_uncounted_loss
+    }
+
+    /// The rejected records that no operator has acknowledged.
     pub fn unacknowledged_rejected(&self) -> u64 {
         self.rejected.saturating_sub(self.acknowledged_rejected)
     }
@@ -87,30 +107,42 @@ impl LossLedger {
     /// Ends the reports of the records that are lost and rejected so far.
     pub fn acknowledge(&mut self) {
         self.acknowledged_lost = self.lost;
+        self.has_uncounted_loss = false;
         self.acknowledged_rejected = self.rejected;
         self.rejected_streak = 0;
     }
 
     /// Whether it has anything that is worth a document.
     pub(super) fn has_entries(&self) -> bool {
-        self.lost > 0 || self.rejected > 0
+        self.lost > 0 || self.has_uncounted_loss || self.rejected > 0
     }
 
-    /// Adds the losses that the ledger lacks. `earlier_accepted` is the job's count at the previous observation.
-    pub(super) fn add(&mut self, counts: &JobCounts, earlier_accepted: Option<u64>, time_ms: i64) {
-        let before = self.clone();
+    /// Adds the losses that the ledger lacks. `overtaken` are deleted offsets that the job will count when it continues.
+    pub(super) fn add_losses(&mut self, counts: &JobCounts, overtaken: u64, time_ms: i64) {
         if counts.series != self.series {
             self.series = counts.series;
+            self.reported = ReportedLoss::default();
             self.counted = 0;
         }
-        if counts.lost > self.counted {
-            self.lost = self.lost.saturating_add(counts.lost - self.counted);
-            self.counted = counts.lost;
-            self.last_loss_ms = Some(time_ms);
+        let reported = ReportedLoss { lost: counts.lost, time_ms: counts.last_loss_ms };
+        let is_uncounted =
+            reported.time_ms > self.reported.time_ms && reported.lost == self.reported.lost;
+        let newly_lost = counts.lost.saturating_add(overtaken).saturating_sub(self.counted);
+        self.reported = reported;
+        self.has_uncounted_loss |= is_uncounted;
+        self.counted += newly_lost;
+        self.lost = self.lost.saturating_add(newly_lost);
+        if newly_lost > 0 || is_uncounted {
             let shortened =
                 |text: &str| text[..text.floor_char_boundary(JOB_LOSS_BYTES_MAX)].into();
-            self.last_loss = counts.last_loss.as_deref().map(shortened);
+            self.last_loss = counts.last_loss.as_deref().filter(|_| overtaken == 0).map(shortened);
+            self.last_loss_ms = Some(time_ms);
         }
+    }
+
+    /// Follows the count of rejected records. `earlier_accepted` is the job's count at the previous observation.
+    pub(super) fn add_rejections(&mut self, counts: &JobCounts, earlier_accepted: Option<u64>) {
+        let before = self.clone();
         let newly_rejected = counts.rejected.saturating_sub(self.rejected);
         let newly_accepted =
             counts.accepted.saturating_sub(earlier_accepted.unwrap_or(self.accepted));

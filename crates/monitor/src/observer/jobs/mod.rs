@@ -97,7 +97,7 @@ impl ObservedJobs {
         }
         for (key, ledger) in ledgers {
             if !by_key.contains_key(key)
-                && ledger.unacknowledged_lost() > 0
+                && ledger.has_unacknowledged_loss()
                 && let Some(job) = TrackedJob::deleted(key, ledger, basis.time_ms)
                 && basis.namespace_id(&job.facts.stored_name).as_ref() == Some(&ledger.namespace_id)
             {

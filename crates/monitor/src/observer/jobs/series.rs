@@ -11,7 +11,7 @@ impl ObservedJobs {
         let has_label = |job: &&TrackedJob| job.facts.stored_name.len() <= JOB_LABEL_BYTES_MAX;
         let mut jobs: Vec<&TrackedJob> = self.by_key.values().filter(has_label).collect();
         jobs.sort_by_key(|job| {
-            job.state == JobState::Running && job.ledger.unacknowledged_lost() == 0
+            job.state == JobState::Running && !job.ledger.has_unacknowledged_loss()
         });
         jobs.truncate(max);
         metrics.own.omitted.with(["job"]).set((self.by_key.len() - jobs.len()) as i64);

@@ -162,6 +162,23 @@ fn records_that_are_deleted_behind_a_standing_job_are_lost_once() {
 }
 
 #[test]
+fn a_loss_of_unknown_size_is_reported_until_it_is_acknowledged() {
+    let noticed = |lost, time_ms| {
+        let mut facts = counting(0, 0, lost);
+        facts.counts.last_loss_ms = Some(time_ms);
+        facts
+    };
+    let mut leader = Leader::default();
+    leader.observe([noticed(4, 1)]);
+    assert!(!leader.figures().losses.has_uncounted_loss);
+    leader.acknowledge();
+    assert_eq!(leader.observe([noticed(4, 1)]), NONE);
+    assert_eq!(leader.observe([noticed(4, 2)]), ["job_lost_records"]);
+    leader.acknowledge();
+    assert_eq!(leader.observe([noticed(4, 2)]), NONE);
+}
+
+#[test]
 fn rejected_records_are_a_warning_only_while_they_are_most_of_the_input() {
     let mut leader = Leader::default();
     leader.after_ten_minutes(|s| counting(1_000 * s, 0, 0));

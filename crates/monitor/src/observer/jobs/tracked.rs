@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{JobActivity, JobBasis, JobCounts, JobFacts, JobRules, JobState, LossLedger};
+use super::{JobActivity, JobBasis, JobFacts, JobRules, JobState, LossLedger};
 use crate::limits::{JOB_LAG_GRACE, JOB_STALL_GRACE};
 use crate::observer::{ObserverOptions, matches_name};
 
@@ -100,18 +100,12 @@ impl TrackedJob {
         let JobBasis { options, time_ms, .. } = basis;
         let first = JobClocks { first_seen_ms: time_ms, ..JobClocks::default() };
         let clocks = earlier.map_or(first, |earlier| earlier.clocks).next(&facts, time_ms);
-        let mut counts = facts.counts.clone();
         // A worker may have read the deleted records just before their deletion. It then moves within a moment.
-        if elapsed(clocks.overtaken_since_ms, time_ms).is_some_and(|time| time >= JOB_STALL_GRACE) {
-            let overtaken = facts.input.map_or(0, |input| input.overtaken);
-            counts = JobCounts {
-                lost: counts.lost.saturating_add(overtaken),
-                last_loss: None,
-                ..counts
-            };
-        }
+        let standing = elapsed(clocks.overtaken_since_ms, time_ms);
+        let lasting = facts.input.filter(|_| standing.is_some_and(|time| time >= JOB_STALL_GRACE));
         ledger.guard = facts.guard.clone();
-        ledger.add(&counts, earlier.and_then(|earlier| earlier.clocks.accepted), time_ms);
+        ledger.add_losses(&facts.counts, lasting.map_or(0, |input| input.overtaken), time_ms);
+        ledger.add_rejections(&facts.counts, earlier.and_then(|earlier| earlier.clocks.accepted));
         let mut job = Self { facts, ledger, state: JobState::Running, clocks, time_ms };
         job.state = job.judge(options);
         job
