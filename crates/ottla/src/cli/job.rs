@@ -128,12 +128,14 @@ async fn acknowledge(args: &NamedJobArgs) -> Result<(), Failure> {
             let message = format!("{title} has no unacknowledged records");
             ChangeReport::unchanged("acknowledge", &args.name, message)
         }
-        AcknowledgedRecords { lost, rejected } => ChangeReport::done("acknowledge", &args.name)
-            .saying(format!(
+        AcknowledgedRecords { lost, has_uncounted_loss, rejected } => {
+            let uncounted = if has_uncounted_loss { ", and a loss of unknown size" } else { "" };
+            ChangeReport::done("acknowledge", &args.name).saying(format!(
                 "acknowledged {} and {} of {title}{uncounted}",
                 counted(lost, "lost record"),
                 counted(rejected, "rejected record")
-            )),
+            ))
+        }
     };
     print_change(change, json!({"acknowledged": acknowledged}), "", args.node.output)
 }
