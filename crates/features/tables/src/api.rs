@@ -3,9 +3,10 @@
 use ottla_admin::api::ApiRight::{ByAcl, Change};
 use ottla_admin::api::{ApiCall, ApiList, ApiResult, ListQuery, NoFields};
 use ottla_admin::api_operations;
-use ottla_control_api::{ERROR_TABLE_SUFFIX, TABLE_NAMESPACE};
-use ottla_model::AclOperation;
-use ottla_service::DescribedTable;
+use ottla_control_api::{ERROR_TABLE_SUFFIX, TABLE_JOB_KIND, TABLE_NAMESPACE};
+use ottla_model::{AclOperation, ResourceType};
+use ottla_monitor::observer::LossLedger;
+use ottla_service::{Caller, DescribedTable, Service};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +30,7 @@ pub enum TablePhase {
     Starting,
     /// It follows its topic.
     Running,
-    /// Its commits fail, or its owner lacks a right.
+    /// Its commits fail, its owner lacks a right, or it rejects most new records.
     Failing,
     /// Its topic is deleted, or has the mode `none`. It keeps its rows.
     Stopped,
@@ -139,12 +140,44 @@ async fn list_tables(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<Tabl
     let search = query.search.to_lowercase();
     let tables = service.list_tables(&caller).await?.into_iter();
     let found = tables.filter(|table| table.name.to_lowercase().contains(&search));
-    Ok(ApiList::page(found.map(TableReport::from), query.skip, query.limit))
+    let mut page = ApiList::page(found.map(TableReport::from), query.skip, query.limit);
+    mark_rejecting(&service, &caller, &mut page.items).await?;
+    Ok(page)
 }
 
 async fn get_table(call: &ApiCall, named: NamedTable) -> ApiResult<TableReport> {
     let (service, caller) = call.caller()?;
-    Ok(service.describe_table(&caller, AclOperation::Describe, &named.table).await?.into())
+    let described = service.describe_table(&caller, AclOperation::Describe, &named.table).await?;
+    let mut report = TableReport::from(described);
+    mark_rejecting(&service, &caller, std::slice::from_mut(&mut report)).await?;
+    Ok(report)
+}
+
+/// A table whose new records go to the error table is not running, although its commits succeed.
+async fn mark_rejecting(
+    service: &Service,
+    caller: &Caller,
+    tables: &mut [TableReport],
+) -> ApiResult<()> {
+    let is_suspect =
+        |table: &&mut TableReport| table.state == TablePhase::Running && table.error_rows > 0;
+    let suspects: Vec<&mut TableReport> = tables.iter_mut().filter(is_suspect).collect();
+    let scope = service.access(caller).scope();
+    let ranges = suspects.iter().map(|table| {
+        let stored_name = scope.stored(ResourceType::Topic, &table.name);
+        LossLedger::at(&LossLedger::key(TABLE_JOB_KIND, &stored_name))
+    });
+    let ranges = ranges.collect();
+    let ledgers = service.documents(caller).read(ranges).await?;
+    for (table, stored) in suspects.into_iter().zip(ledgers) {
+        let ledger = stored.first().and_then(|entry| LossLedger::decode(&entry.value));
+        if ledger.is_some_and(|ledger| ledger.is_rejecting()) {
+            table.state = TablePhase::Failing;
+            table.error =
+                Some("it rejects most new records; its error table has the reasons".to_owned());
+        }
+    }
+    Ok(())
 }
 
 async fn drop_table(call: &ApiCall, named: NamedTable) -> ApiResult<NoFields> {

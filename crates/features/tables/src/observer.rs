@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_control_api::MirrorConfigs;
-use ottla_control_api::topic_configs::{TABLE_LAG, TableMode, number};
+use ottla_control_api::topic_configs::{TABLE_LAG, TableMode, TopicWork, number};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{
     CallError, JobStatus, TABLE_JOB_KIND, TableLane, TableRecord, TableStatus, TypedCalls as _,
@@ -19,7 +19,7 @@ use ottla_format::hold::RecordHold;
 use ottla_model::printable;
 use ottla_monitor::health::Finding;
 use ottla_monitor::observer::{
-    FeatureSurvey, InputEnd, JobActivity, JobCounts, JobFacts, JobFigures, JobGuard, JobRules,
+    FeatureSurvey, JobActivity, JobCounts, JobFacts, JobFigures, JobGuard, JobRules,
     ObservedFeature, ObserverOptions, SeriesBasis, suggested_command,
 };
 use ottla_telemetry::metrics::ClusterMetrics;
@@ -73,15 +73,22 @@ impl WrittenTable<'_> {
     fn facts(&self, survey: FeatureSurvey<'_>) -> JobFacts {
         let positions: Vec<i64> = self.hold.offsets.iter().map(|offset| offset.0).collect();
         let mut input = survey.offsets(self.topic.id).map(|topic| topic.input_from(&positions));
-        // The log start of a mirror may come with its first record.
-        if self.topic.configs.contains_key(MirrorConfigs::SOURCE) && positions.contains(&0) {
-            input = input.map(|input| InputEnd { overtaken: 0, ..input });
+        if let Some(input) = &mut input {
+            // A writer counts such offsets as missed before it passes them. Only the rest is certainly not counted.
+            let missed = self.record.as_ref().map_or(0, |record| record.status.missed_records);
+            // The log start of a mirror may come with its first record.
+            let may_be_unstarted =
+                self.topic.configs.contains_key(MirrorConfigs::SOURCE) && positions.contains(&0);
+            input.overtaken =
+                if may_be_unstarted { 0 } else { input.overtaken.saturating_sub(missed) };
         }
+        let owner = TopicWork::Table.owner(&self.topic.configs).ok().flatten();
         let own_failure = self.record.as_ref().and_then(|record| record.status.failure.as_deref());
         let failure = own_failure.or(self.lane.and_then(|lane| lane.entry.failure.as_deref()));
         let lag_aim_ms = number(&self.topic.configs, TABLE_LAG).max(0).unsigned_abs();
         let offsets = positions.iter().map(|offset| offset.unsigned_abs());
         JobFacts {
+            owner: owner.map(|owner| owner.user.principal.local().to_string()),
             node: self.lane.and_then(|lane| lane.lease).map(|lease| lease.holder.broker.0),
             activity: failure.map_or(JobActivity::Working, JobActivity::failing),
             position: Some(offsets.fold(0, u64::saturating_add)),
