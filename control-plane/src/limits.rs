@@ -10,7 +10,7 @@ pub use ottla_state::limits::{
 
 /// How many producer states are kept for the whole of
 /// [`PRODUCER_EXPIRY_MS`](crate::state::semantics::PRODUCER_EXPIRY_MS), over all partitions: about
-/// half a GiB. When there are more, those of [`PRODUCERS_CROWDED_MS`] without use go.
+/// half a GiB, or fewer on a small controller. When there are more, those of [`PRODUCERS_CROWDED_MS`] without use go.
 pub const PRODUCERS_KEPT_MAX: u64 = 1_000_000;
 
 /// How long a producer's state outlives its last batch at least, however many there are, in
@@ -129,6 +129,13 @@ pub const SNAPSHOT_ASKED_AGAIN: std::time::Duration = std::time::Duration::from_
 /// The age from which a count of a namespace's entries is repeated before a command relies on it. Open transactions and
 /// share partitions grow without the leader's notice.
 pub const NAMESPACE_COUNT_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// The same for the memory of a namespace that uses less than half of its share. The observer counts more often, so
+/// its commands do not wait.
+pub const ROOMY_COUNT_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// The time for which a refusal by a share of memory stays in the leader's reports.
+pub const SHARE_REFUSAL_REPORTED: std::time::Duration = std::time::Duration::from_secs(300);
 
 /// A count that takes longer, with some 100,000 entries, is followed by a pause.
 pub const NAMESPACE_COUNT_CHEAP: std::time::Duration = std::time::Duration::from_millis(10);

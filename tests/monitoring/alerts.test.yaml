@@ -404,6 +404,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="metadata_share_full"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaMetadataShareFull, eval_time: 24m}
+      - alertname: OttlaMetadataShareFull
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: metadata_share_full}
+            exp_annotations:
+              summary: The namespace default nears its share of the metadata, or exceeds it.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#metadata_share_full
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="no_compactor"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaStorageNeglected, eval_time: 39m}

@@ -102,7 +102,14 @@ async fn until_produce(
 
 /// Commits an offset of the topic `orders`, and returns the first error code that is no reason to retry.
 async fn commit(bootstrap: &str, group: &'static str) -> Result<i16> {
-    let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
+    commit_with(bootstrap, group, 0).await
+}
+
+/// The same with so many bytes of metadata.
+async fn commit_with(bootstrap: &str, group: &'static str, metadata_bytes: usize) -> Result<i16> {
+    let partition = OffsetCommitRequestPartition::default()
+        .with_committed_offset(1)
+        .with_committed_metadata(Some(StrBytes::from_string("m".repeat(metadata_bytes))));
     let topic = OffsetCommitRequestTopic::default()
         .with_name(topic_name("orders"))
         .with_partitions(vec![partition]);
@@ -230,6 +237,35 @@ async fn a_holder_pays_for_held_records_and_a_namespace_for_its_tables() -> Resu
 
     node.ask("topic alter orders --namespace red ottla.iceberg.mode=key_value").await?;
     until_produce(red, |answer| answer.message.contains("most in table orders")).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn offsets_and_configs_stop_at_the_share_of_memory_and_running_groups_continue() -> Result<()>
+{
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("limits-memory")?;
+    let cluster = LimitedNode::start(&scratch, &["metadata.bytes=10KB"]).await?;
+    let red = &cluster.red;
+    topic::create(red, "orders", 1).await?;
+    ensure!(commit_with(red, "first", 4_000).await? == 0);
+    ensure!(
+        commit_with(red, "second", 4_000).await? == ResponseError::InvalidCommitOffsetSize.code()
+    );
+    ensure!(commit_with(red, "first", 4_000).await? == 0);
+    let replicas: Vec<String> = (0..1_000).map(|index| format!("{index}:1")).collect();
+    let throttled = "leader.replication.throttled.replicas";
+    let long = topic::set_config(red, Some("orders"), throttled, &replicas.join(",")).await;
+    let error = format!("{:#}", long.err().context("a long config is stored")?);
+    ensure!(error.contains("red is at its limit metadata.bytes=10000"), "{error}");
+    topic::set_config(red, Some("orders"), "retention.ms", "60000").await?;
+    cluster.until_shown("doctor", &["namespace_metadata_full", "namespace red uses"]).await?;
+    let (_, series) = http::get(cluster.node.admin_port(), "/metrics/cluster").await?;
+    ensure!(series.contains(r#"ottla_namespace_usage{limit="metadata.bytes",namespace="red"}"#));
+
+    cluster.node.ask("group delete first --namespace red --yes").await?;
+    ensure!(commit_with(red, "second", 4_000).await? == 0);
     scratch.done();
     Ok(())
 }

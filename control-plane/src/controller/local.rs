@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use ottla_control_api::namespace_limits::NamespaceUsage;
+use ottla_control_api::namespace_limits::{MetadataReport, NamespaceUsage};
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane,
@@ -92,6 +92,11 @@ impl ControlPlane for LocalControlPlane {
             }
             Query::ReportJobHost(report) => QueryResult::JobHosts(self.job_hosts(report)?),
             Query::NamespaceUsage => QueryResult::NamespaceUsage(self.namespace_usage().await?),
+            Query::MetadataReport => QueryResult::MetadataReport(self.metadata_report().await?),
+            Query::AdmitShareStart(group, partitions) => {
+                self.term()?.namespaces.bounds.admit_share_start(&group, &partitions).await?;
+                QueryResult::Applied(self.machine.with(State::applied))
+            }
             Query::AppliedInlineExtents { applied, after } => QueryResult::InlineExtents(
                 self.state_with(applied).await?.inline_extents(after, u64::MAX),
             ),
@@ -340,9 +345,6 @@ impl LocalControlPlane {
 
     async fn namespace_usage(&self) -> Result<NamespaceUsage, CallError> {
         let state = self.current_state().await?;
-        if !state.has_namespace_entries() {
-            return Ok(NamespaceUsage::new());
-        }
         self.term()?.namespaces.usage(state).await
     }
 
@@ -353,6 +355,11 @@ impl LocalControlPlane {
         let available = state.available_authors();
         let hosts = term.job_hosts.lock().report(report, &available, Instant::now());
         Ok(JobHosts { hosts, holders: state.job_holders() })
+    }
+
+    async fn metadata_report(&self) -> Result<MetadataReport, CallError> {
+        let state = self.current_state().await?;
+        self.term()?.namespaces.report(state).await
     }
 
     fn report_missing(&self, object: ObjectId) -> Result<AppliedIndex, CallError> {

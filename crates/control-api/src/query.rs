@@ -15,7 +15,7 @@ use ottla_model::{
     Offset, PartitionId, ProducerId, TopicId, TransactionalId,
 };
 
-use crate::namespace_limits::{NamespaceGrants, NamespaceReport, NamespaceUsage};
+use crate::namespace_limits::{MetadataReport, NamespaceGrants, NamespaceReport, NamespaceUsage};
 use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
     DocumentRead, DueLetters, ExtentPage, ExtentPages, FindExtents, GroupState, GroupSummary,
@@ -353,8 +353,13 @@ queries! {
     /// A broker's use of the limits of namespaces. Changes only the leader's memory.
     67 ReportNamespaces(report: NamespaceReport) as report_namespaces -> NamespaceGrants;
 
-    /// The use of all namespaces; empty in a cluster without any.
+    /// The use of all namespaces, in the measures that version 0.4.0 knows; empty in a cluster without any.
     68 NamespaceUsage as namespace_usage -> NamespaceUsage;
+    /// The same in all measures, with the crowded shares. Only the leader's own observer asks for it.
+    75 MetadataReport as metadata_report -> MetadataReport;
+    /// Fails with `OverLimit` if the group's namespace has no room for these share partitions. The caller ignores any
+    /// other error, such as that of an earlier leader.
+    76 AdmitShareStart(group: GroupId, partitions: Vec<PartitionId>) as admit_share_start -> Applied;
 
     /// The tables and holds that count towards the `stored.bytes` of these namespaces, or of all.
     74 StorageCharges(namespaces: Option<Vec<Arc<str>>>) as storage_charges -> StorageCharges;
@@ -494,6 +499,8 @@ wire_replies! {
     58 NamespaceUsage(usage: NamespaceUsage);
     /// To [`Query::StorageCharges`].
     74 StorageCharges(charges: crate::ChargesByNamespace);
+    /// To [`Query::MetadataReport`].
+    65 MetadataReport(report: MetadataReport);
     /// To [`Query::LocateExtents`].
     59 ExtentPages(pages: ExtentPages);
     /// To [`Query::ReportJobHost`].

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use ottla_control_api::namespace_limits::MemoryShare;
 use ottla_control_api::{CallError, GroupStore, OpError, retry};
 use ottla_env::Random;
 use ottla_format::command::{
@@ -260,7 +261,11 @@ impl GroupWriter {
         }
         let (author, group) = (self.author, self.group.clone());
         let request = PutGroup { author, group, kind, metadata, fence };
-        self.retry(deadline, || self.control.put_group(request.clone())).await
+        match self.retry(deadline, || self.control.put_group(request.clone())).await {
+            // The namespace's share of memory has refused it, and members know only this error for a full group.
+            Err(GroupError::CommitTooLarge) => Err(GroupError::GroupFull),
+            stored => stored,
+        }
     }
 
     async fn commit_offsets(
@@ -342,6 +347,9 @@ impl GroupWriter {
             OpError::Refused(refusal) => refusal.into(),
             OpError::Call(CallError::ShuttingDown) => GroupError::NotAvailable,
             OpError::Call(CallError::FeatureLevel { .. }) => GroupError::Unsupported,
+            OpError::Call(CallError::OverLimit(text)) if MemoryShare::has_refused(&text) => {
+                GroupError::CommitTooLarge
+            }
             OpError::Call(CallError::OverLimit(_)) => GroupError::GroupFull,
             OpError::Call(error) => {
                 warn!(%group, %error, "cannot write the group's state");

@@ -383,6 +383,9 @@ pub const SPARE_ID_TOPICS_MAX: usize = 32;
 /// The time for one read or commit of documents, with its repetitions. It covers an election.
 pub const DOCUMENT_CALL_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// The time for which a broker asks the leader whether a namespace has room for new share partitions.
+pub const SHARE_ADMISSION_TIME_MAX: Duration = Duration::from_secs(2);
+
 /// The cuts of a cluster. Each creation reads the heads of all, and retention reads all holds of a topic.
 pub const CUTS_MAX: usize = 1_000;
 

@@ -122,6 +122,7 @@ fn may_show_tenants(query: &Query) -> bool {
         | Query::SurveyGroups(..)
         | Query::TopicStorage { .. }
         | Query::Jobs
+        | Query::MetadataReport
         | Query::NamespaceUsage => true,
         _ => false,
     }

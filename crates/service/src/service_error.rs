@@ -408,7 +408,7 @@ impl From<ShareRefusal> for ServiceError {
             }
             ShareRefusal::Full => (
                 Kind::PolicyViolation,
-                "The cluster has too many share partitions. Delete unused groups.",
+                "The cluster or the namespace has too many share partitions. Delete unused groups.",
             ),
         };
         Self::fixed(kind, message)

@@ -6,9 +6,11 @@ use ottla_control_api::{BoundedTable, CrowdedTable};
 use ottla_format::command::{SecurityEntry, SecurityTable};
 
 use crate::State;
-use crate::limits::{CROWDED_PERCENT, USERS_COUNTED_MAX};
+use crate::limits::{
+    CROWDED_PERCENT, SCHEMAS_BYTES_MAX, TENANT_DOCUMENTS_BYTES_MAX, USERS_COUNTED_MAX,
+};
 use crate::semantics::{
-    ASSIGNED_REPLICAS_MAX, DELIVERY_RANGES_MAX, DOCUMENTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX,
+    ASSIGNED_REPLICAS_MAX, DELIVERY_RANGES_MAX, ENTITY_CONFIGS_BYTES_MAX,
     OPEN_TRANSACTIONS_BYTES_MAX, OWNED_BYTES_MAX, PARTITIONS_MAX, SECURITY_TABLE_BYTES_MAX,
     SHARE_PARTITIONS_MAX, TRANSACTIONAL_IDS_BYTES_MAX,
 };
@@ -42,7 +44,12 @@ impl State {
             BoundedTable::BrokerConfigs => {
                 of(self.entity_configs.text_bytes() as usize, ENTITY_CONFIGS_BYTES_MAX)
             }
-            BoundedTable::Documents => of(self.documents.memory_bytes(), DOCUMENTS_BYTES_MAX),
+            BoundedTable::Documents => {
+                // By the bounds at which schemas are refused.
+                let all = self.documents.memory_bytes() as u64;
+                let schemas = self.documents.schema_bytes().all as u64;
+                (100 * all / TENANT_DOCUMENTS_BYTES_MAX).max(100 * schemas / SCHEMAS_BYTES_MAX)
+            }
             BoundedTable::OwnedDocuments => {
                 // A namespace must leave as much free as it holds.
                 let needed = self.documents.owned_bytes() + self.documents.most_owned_bytes();

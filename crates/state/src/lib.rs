@@ -19,6 +19,7 @@
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
+//! | [`charges`], [`namespace_usage`] | the memory and the entries of each namespace, for the leader's limits |
 //! | [`retention`], `holds`, [`arrivals`], `cuts`, [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, `transactions`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
 //! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security; transactional ids |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts, the places of inline extents |
@@ -51,6 +52,7 @@ pub mod arrivals;
 mod assertions;
 pub mod change_tracker;
 pub mod changed_records;
+pub mod charges;
 pub mod commands;
 mod cuts;
 mod documents;

@@ -93,3 +93,36 @@ pub const USERS_COUNTED_MAX: usize = 1_024;
 
 /// A page of documents ends with the one that reaches this size. It has about 4,000 small ones.
 pub const DOCUMENT_PAGE_BYTES: usize = 1 << 20;
+
+/// A value of this length can always replace another one, also in a namespace that is beyond its share of memory. It
+/// has room for the positions of sources and for the metadata that Kafka Streams commits beside an offset.
+pub const SHORT_VALUE_BYTES: usize = 256;
+
+/// The configs of a topic can always grow to this weight: about fifteen ordinary ones.
+pub const SHORT_CONFIGS_BYTES: u64 = 2_048;
+
+/// The schemas of `default`, unless it has the limit `schema.bytes`: about 60,000.
+pub const DEFAULT_SCHEMAS_BYTES: u64 = 192 << 20;
+
+/// The schemas of all namespaces. They leave the documents of transactional ids all their room.
+pub const SCHEMAS_BYTES_MAX: u64 = 320 << 20;
+
+/// The size up to which tenants fill the documents. Operators then still have room for two of the largest cuts.
+pub const TENANT_DOCUMENTS_BYTES_MAX: u64 = 464 << 20;
+
+/// The size up to which cuts and links fill the documents. The rest is for the positions and holds of running jobs.
+pub const OPERATOR_DOCUMENTS_BYTES_MAX: u64 = 496 << 20;
+
+const _: () = {
+    use ottla_format::limits::{CUT_BYTES_MAX, DOCUMENTS_BYTES_MAX, OWNED_BYTES_MAX};
+    assert!(SCHEMAS_BYTES_MAX + (OWNED_BYTES_MAX as u64) < TENANT_DOCUMENTS_BYTES_MAX);
+    assert!(TENANT_DOCUMENTS_BYTES_MAX + 2 * (CUT_BYTES_MAX as u64) < OPERATOR_DOCUMENTS_BYTES_MAX);
+    assert!(OPERATOR_DOCUMENTS_BYTES_MAX < DOCUMENTS_BYTES_MAX as u64);
+};
+
+/// The stored jobs that have an owner. The rest of the table is for the cluster's own, of which 32 are lanes of tables.
+pub const JOBS_WITH_OWNER_MAX: usize = crate::semantics::STORED_JOBS_MAX - 64;
+
+/// The jobs of transactional ids, of all kinds. A namespace holds at most as many as it leaves free, and the rest is
+/// for links.
+pub const JOBS_OF_IDS_MAX: usize = 750;

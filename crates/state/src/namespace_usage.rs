@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_control_api::ClusterTopic;
 use ottla_control_api::namespace_limits::{
     MeasuredUse, NamespaceLimit, NamespaceMeasure as Measure, NamespaceStanding, NamespaceUsage,
-    metadata_percent, refusal,
+    percent_of_table, refusal,
 };
 use ottla_format::command::{
-    AssignReplicas, CommandBody, SecurityChange, SecurityEntry, SecurityKey, SecurityTable,
+    AssignReplicas, CommandBody, CreateTopic, SecurityChange, SecurityEntry, SecurityKey,
+    SecurityTable,
 };
 use ottla_format::owned::OwnerKeys;
-use ottla_model::{GroupId, NamespaceName, TransactionalId};
+use ottla_model::{GroupId, NamespaceName, PartitionId, TransactionalId};
 
 use crate::State;
 use crate::semantics::{
@@ -155,11 +156,8 @@ impl GrowthSums {
     }
 }
 
-/// Whether a command of this kind can add to a measure. Commits of records cannot be refused for one namespace.
+/// Whether a command of this kind can add to a measure or use a reserve. Commits of records cannot be refused for one namespace.
 pub fn may_grow_namespace(command: &CommandBody) -> bool {
-    if let CommandBody::ChangeOwned(change) = command {
-        return !change.change.expected.exists();
-    }
     matches!(
         command,
         CommandBody::CreateTopic(_)
@@ -170,6 +168,11 @@ pub fn may_grow_namespace(command: &CommandBody) -> bool {
             | CommandBody::CommitPendingOffsets(_)
             | CommandBody::InitTransactions(_)
             | CommandBody::ChangeSecurity(_)
+            | CommandBody::AddToTransaction(_)
+            | CommandBody::ChangeTopicConfigs(_)
+            | CommandBody::ChangeOwned(_)
+            | CommandBody::ChangeDocuments(_)
+            | CommandBody::ChangeJob(_)
     )
 }
 
@@ -198,6 +201,7 @@ impl State {
         let ids = self.transactions.after(None);
         match measure {
             Measure::StoredBytes => self.stored_bytes_by_namespace(),
+            Measure::MetadataBytes => self.memory_ledger().in_shares(),
             Measure::Partitions => {
                 sum(infos.map(|(name, topic)| (name, partitions(topic.info().partitions))))
             }
@@ -238,16 +242,8 @@ impl State {
     pub fn namespace_growth(&self, command: &CommandBody) -> Vec<NamespaceGrowth> {
         let mut sums = GrowthSums::default();
         match command {
-            CommandBody::CreateTopic(create) => {
-                let is_known = self.topics.was_created(create.id)
-                    || self.topics.with_colliding_name(&create.name).is_some();
-                if !is_known && !ClusterTopic::has_id(create.id) {
-                    sums.add(
-                        create.name.as_str(),
-                        Measure::Partitions,
-                        partitions(create.partitions),
-                    );
-                }
+            CommandBody::CreateTopic(create) if self.is_new_topic(create) => {
+                sums.add(create.name.as_str(), Measure::Partitions, partitions(create.partitions));
             }
             CommandBody::CreatePartitions(create) => {
                 if let Some(topic) = self.topics.get(create.topic).map(|topic| topic.info()) {
@@ -258,7 +254,19 @@ impl State {
             CommandBody::AssignReplicas(assign) => self.add_replicas(assign, &mut sums),
             CommandBody::PutGroup(put) => self.add_group(&put.group, &mut sums),
             CommandBody::CommitOffsets(commit) => self.add_group(&commit.group, &mut sums),
-            CommandBody::CommitPendingOffsets(commit) => self.add_group(&commit.group, &mut sums),
+            CommandBody::CommitPendingOffsets(commit) => {
+                self.add_group(&commit.group, &mut sums);
+                let offsets: Vec<_> = commit.offsets.iter().collect();
+                let producer = commit.transaction.producer.id;
+                let bytes = self.transactions.added_bytes(producer, &commit.group, &offsets);
+                self.add_to_open(&commit.transaction.id, bytes, &mut sums);
+            }
+            CommandBody::AddToTransaction(add) => {
+                let partitions = add.partitions.iter();
+                let new =
+                    partitions.filter(|id| !self.transactions.has_partition(add.producer.id, **id));
+                self.add_to_open(&add.id, new.count() as u64 * TRANSACTION_ENTRY_BYTES, &mut sums);
+            }
             CommandBody::InitTransactions(init) if self.transactions.get(&init.id).is_none() => {
                 let id = init.id.as_str();
                 let counted = HeldAmount::of(usize::from(self.owns_documents(id)));
@@ -273,13 +281,39 @@ impl State {
             CommandBody::ChangeSecurity(changes) => self.add_security(changes, &mut sums),
             _ => {}
         }
+        self.with_limits(sums)
+    }
+
+    /// The same for the first start offsets of a share group in these partitions, which may also create the group.
+    pub fn share_start_growth(
+        &self,
+        group: &GroupId,
+        partitions: &[PartitionId],
+    ) -> Vec<NamespaceGrowth> {
+        let mut sums = GrowthSums::default();
+        self.add_group(group, &mut sums);
+        let number = self.groups.numbers.get(group);
+        let is_new = |id: &&PartitionId| {
+            number.is_none_or(|number| self.deliveries.get((*number, **id)).is_none())
+        };
+        let added = HeldAmount::of(partitions.iter().filter(is_new).count());
+        sums.add(group.as_str(), Measure::SharePartitions, added);
+        let mut all = self.with_limits(sums);
+        // The limit `share.partitions` refuses only the members of a new group.
+        for growth in all.iter_mut().filter(|growth| growth.measure == Measure::SharePartitions) {
+            growth.count_max = None;
+        }
+        all
+    }
+
+    fn with_limits(&self, sums: GrowthSums) -> Vec<NamespaceGrowth> {
         let unset = BTreeMap::new();
         let growth = sums.0.into_iter().map(|((namespace, measure), added)| {
             let limits = self.namespace(&namespace).map_or(&unset, |entry| &entry.limits);
-            let has_bound = !table_bound(measure).is_zero();
+            let has_bound = !table_bound(measure).is_zero() && self.has_namespace_entries();
             NamespaceGrowth {
                 count_max: NamespaceLimit::Hard(measure).value_in(limits),
-                percent_max: metadata_percent(&namespace, limits).filter(|_| has_bound),
+                percent_max: percent_of_table(&namespace, limits, measure).filter(|_| has_bound),
                 namespace,
                 measure,
                 added,
@@ -288,8 +322,27 @@ impl State {
         growth.collect()
     }
 
+    /// Whether all open transactions together exceed the smallest share of their table. Otherwise no namespace can
+    /// exceed its own, and transactions grow without a check.
+    pub fn has_large_open_transactions(&self) -> bool {
+        self.transactions.bytes().1 > OPEN_TRANSACTIONS_BYTES_MAX / 100
+    }
+
+    fn add_to_open(&self, id: &TransactionalId, bytes: u64, sums: &mut GrowthSums) {
+        if self.has_large_open_transactions() {
+            sums.add(id.as_str(), Measure::OpenTransactions, HeldAmount { count: 0, bytes });
+        }
+    }
+
+    /// Whether a command would create a topic of a namespace.
+    pub(crate) fn is_new_topic(&self, create: &CreateTopic) -> bool {
+        !self.topics.was_created(create.id)
+            && self.topics.with_colliding_name(&create.name).is_none()
+            && !ClusterTopic::has_id(create.id)
+    }
+
     /// Such an id counts once, also without a producer, and never expires.
-    fn owns_documents(&self, id: &str) -> bool {
+    pub(crate) fn owns_documents(&self, id: &str) -> bool {
         self.documents.get(&OwnerKeys(id).head()).is_some()
     }
 

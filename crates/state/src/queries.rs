@@ -61,6 +61,8 @@ impl State {
             | Query::ReportNamespaces(_)
             | Query::ReportJobHost(_)
             | Query::NamespaceUsage
+            | Query::MetadataReport
+            | Query::AdmitShareStart(..)
             | Query::AwaitArchive
             | Query::Archived(_)
             | Query::ArchivedUpTo(_)

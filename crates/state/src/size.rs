@@ -16,27 +16,31 @@ const PARTITION_OVERHEAD_BYTES: u64 = 192;
 /// The memory of a producer besides its entry: most partitions have few, in a tree that is mostly
 /// empty.
 const PRODUCER_OVERHEAD_BYTES: u64 = 192;
+/// The memory of a partition without its extents and producers.
+pub(crate) const PARTITION_BYTES: u64 = size_of::<Partition>() as u64 + PARTITION_OVERHEAD_BYTES;
+/// The memory of a producer in one partition.
+pub const PRODUCER_BYTES: u64 = size_of::<ProducerEntry>() as u64 + PRODUCER_OVERHEAD_BYTES;
 /// The memory of a topic or a group besides its texts: entries of trees and indexes, the
 /// allocations of single texts.
-const TOPIC_OR_GROUP_BYTES: u64 = 1_024;
+pub(crate) const TOPIC_OR_GROUP_BYTES: u64 = 1_024;
 /// The memory of a committed offset besides its text: key, entry, an entry of the tree. Measured as
 /// above.
-const GROUP_OFFSET_BYTES: u64 = 176;
+pub(crate) const GROUP_OFFSET_BYTES: u64 = 176;
 /// The estimated memory of a tombstone besides its texts: the entry, and its places in two trees.
-const TOMBSTONE_BYTES: u64 = 192;
+pub(crate) const TOMBSTONE_BYTES: u64 = 192;
 /// The estimated memory of an assigned replica, in a list of three.
-const ASSIGNED_REPLICA_BYTES: u64 = 24;
+pub(crate) const ASSIGNED_REPLICA_BYTES: u64 = 24;
 /// The estimated memory of a credential, ACL, quota or token besides its texts: the entry, its key, two trees.
-const SECURITY_ENTRY_BYTES: u64 = 320;
+pub(crate) const SECURITY_ENTRY_BYTES: u64 = 320;
 
 /// The estimated memory of an aborted range, in a tree whose nodes are half full.
-const ABORTED_RANGE_BYTES: u64 = 72;
+pub(crate) const ABORTED_RANGE_BYTES: u64 = 72;
 
 /// The estimated memory of a share partition without its ranges.
-const SHARE_PARTITION_BYTES: u64 = 256;
+pub(crate) const SHARE_PARTITION_BYTES: u64 = 256;
 
 /// The estimated memory of an unfinished range, with its part of a lock.
-const DELIVERY_RANGE_BYTES: u64 = 96;
+pub(crate) const DELIVERY_RANGE_BYTES: u64 = 96;
 
 /// The entries of transactions in a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -99,13 +103,11 @@ pub struct StateSize {
 impl StateSize {
     /// The approximate memory of the entries in bytes, without entries that only copies keep alive.
     pub fn bytes(&self) -> u64 {
-        let partition = size_of::<Partition>() as u64 + PARTITION_OVERHEAD_BYTES;
-        let producer = size_of::<ProducerEntry>() as u64 + PRODUCER_OVERHEAD_BYTES;
         (self.topics + self.groups) * TOPIC_OR_GROUP_BYTES
-            + self.partitions * partition
+            + self.partitions * PARTITION_BYTES
             + self.extents * size_of::<ExtentEntry>() as u64
             + self.objects * size_of::<(u8, ObjectEntry)>() as u64
-            + self.producers * producer
+            + self.producers * PRODUCER_BYTES
             + self.group_offsets * GROUP_OFFSET_BYTES
             + self.tombstones * TOMBSTONE_BYTES
             + self.lists.assigned_replicas * ASSIGNED_REPLICA_BYTES

@@ -77,6 +77,43 @@ async fn a_user_sees_and_changes_only_its_subjects() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_user_of_default_has_a_share_of_the_schemas_and_gets_it_back() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("registry-user-share")?;
+    let files = SecurityFiles::new(&scratch)?;
+    let mut server = files.secure(Ottla::new(&scratch, "server")?.with_http()?);
+    server.start().await?;
+    files.create_user(&server, "ada").await?;
+    files.ask(&server, "acl create --allow-principal ada --topic * --operation all").await?;
+    files.ask(&server, "namespace alter default --set schema.bytes=10KB").await?;
+    let secured = server.registry().over_tls(files.authority.trusted());
+    let ada = &secured.basic("ada", PASSWORD);
+    let schema = |size: u32| json!({"schema": json!({"type": "fixed", "name": "F", "size": size}).to_string()});
+    register(ada, "t0-value", &schema(1)).await?;
+    ada.put("/config/t0-value", &json!({"compatibility": "NONE"})).await?.json(200)?;
+    ada.put("/mode/t0-value", &json!({"mode": "READWRITE"})).await?.json(200)?;
+    ensure!(ada.get("/config/t0-value").await?.json(200)? == json!({"compatibilityLevel": "NONE"}));
+    let mut stored = 1;
+    let refusal = loop {
+        let reply =
+            ada.post(&format!("/subjects/t{stored}-value/versions"), &schema(stored + 1)).await?;
+        if reply.status != 200 {
+            break reply.error(42205)?;
+        }
+        stored += 1;
+        ensure!(stored < 10, "no schema is refused");
+    };
+    ensure!(refusal.contains("this user would exceed its share"), "{refusal}");
+    register(&secured.basic(ADMIN, PASSWORD), "other-value", &schema(100)).await?;
+    for path in ["/subjects/t0-value", "/subjects/t0-value?permanent=true"] {
+        ada.delete(path).await?.json(200)?;
+    }
+    register(ada, "again-value", &schema(200)).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_rights_on_an_alias_reach_the_subjects_of_its_topic() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("registry-alias-rights")?;

@@ -27,8 +27,8 @@ use super::storage_charges::limit_holds;
 use crate::controller::proposer::{Proposer, TermEnd};
 use crate::controller::replicated_clock::ReplicatedClock;
 use crate::limits::{
-    CATCH_UP_RECORDED_MS, HOUSEKEEPING_STEP, PRODUCERS_CROWDED_MS, PRODUCERS_KEPT_MAX,
-    RETENTION_PARTITIONS, TICK_INTERVAL,
+    CATCH_UP_RECORDED_MS, HOUSEKEEPING_STEP, PRODUCERS_CROWDED_MS, RETENTION_PARTITIONS,
+    TICK_INTERVAL,
 };
 use crate::raft::StateMachine;
 use crate::state::ages::ClockObservations;
@@ -252,7 +252,7 @@ impl Housekeeper {
     fn expired_producers(&self, time: TimestampMs) -> Option<CommandBody> {
         let clocks = self.clocks();
         self.machine.with(|state| {
-            let is_crowded = state.size().producers > PRODUCERS_KEPT_MAX;
+            let is_crowded = state.size().producers > self.pressure.producers_max();
             let kept_ms = if is_crowded { PRODUCERS_CROWDED_MS } else { PRODUCER_EXPIRY_MS };
             let until = TimestampMs(time.0.saturating_sub(clocks.replicated_ms(kept_ms)));
             let is_due = state.has_producers_used_until(until);

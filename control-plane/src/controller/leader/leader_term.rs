@@ -115,7 +115,12 @@ impl LeaderTerm {
         ];
         let (tasks, missing, spare_id_clients) =
             (Mutex::new(tasks), Mutex::default(), Mutex::default());
-        let bounds = NamespaceBounds::new(machine.clone(), proposer.clone(), gate.clone());
+        let bounds = NamespaceBounds::new(
+            machine.clone(),
+            proposer.clone(),
+            gate.clone(),
+            options.state_bytes_max,
+        );
         Self {
             namespaces: NamespaceAccounting::new(bounds),
             proposer,

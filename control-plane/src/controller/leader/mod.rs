@@ -7,7 +7,7 @@
 //! | `housekeeper` | everything that becomes due as time passes |
 //! | `sessions`, `gone_brokers` | the sessions of brokers, and their early end |
 //! | `applied_times`, `state_pressure`, `inline_budget`, `spare_id_clients` | values that only the leader's memory has |
-//! | `namespace_bounds`, `namespace_reports` | the limits of namespaces |
+//! | `namespace_bounds`, `memory_shares`, `namespace_reports` | the limits of namespaces |
 //! | `time_witnesses` | the step of time after a stop or a suspend |
 //! | `archiver`, `client_changes`, `confirmations` | the writes to the archive, and the waits for them |
 
@@ -20,6 +20,7 @@ pub(super) mod housekeeper;
 pub(super) mod inline_budget;
 pub(super) mod leader_term;
 pub(super) mod leadership;
+mod memory_shares;
 pub(super) mod namespace_bounds;
 pub(super) mod namespace_reports;
 pub(super) mod sessions;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::namespace_limits::{
-    MeasuredUse, NamespaceGrants, NamespaceMeasure, NamespaceReport, NamespaceUsage, RATE_PARTS,
-    REPORT_INTERVAL, RateKey,
+    MeasuredUse, MetadataReport, NamespaceGrants, NamespaceMeasure, NamespaceReport,
+    NamespaceUsage, RATE_PARTS, REPORT_INTERVAL, RateKey,
 };
 use ottla_control_api::{CallError, fair_share};
 use ottla_env::{compiled_once, spawn_blocking};
@@ -74,8 +74,27 @@ impl NamespaceAccounting {
         Ok(grants)
     }
 
-    /// Counts everything that the namespaces of a state hold.
+    /// Counts everything that the namespaces of a state hold, also their memory.
+    pub async fn report(&self, state: State) -> Result<MetadataReport, CallError> {
+        let held = self.bounds.held_since(NamespaceMeasure::MetadataBytes, Instant::now()).await?;
+        let crowded = self.bounds.crowded_shares(&state);
+        let mut usage = self.usage(state).await?;
+        for (name, held) in held.iter() {
+            // A deleted namespace is charged for its tombstones and its dropped tables until they expire.
+            if name.is_default() || usage.contains_key(name.as_str()) {
+                let used = &mut usage.entry(name.as_str().into()).or_default().used;
+                let measure = NamespaceMeasure::MetadataBytes;
+                used.insert(measure, held.as_use_of(measure));
+            }
+        }
+        Ok(MetadataReport { usage, crowded })
+    }
+
+    /// Counts the measures that nodes of version 0.4.0 can decode. A cluster without namespaces has none.
     pub async fn usage(&self, state: State) -> Result<NamespaceUsage, CallError> {
+        if !state.has_namespace_entries() {
+            return Ok(NamespaceUsage::new());
+        }
         let now = Instant::now();
         let listed = spawn_blocking(move || state.namespace_limits()).await;
         let mut usage = listed.map_err(|error| CallError::Unavailable(error.to_string()))?;
@@ -84,8 +103,8 @@ impl NamespaceAccounting {
             let used = MeasuredUse { amount, table_percent: 0 };
             usage.entry(name).or_default().used.insert(NamespaceMeasure::Connections, used);
         }
-        let of_state = NamespaceMeasure::ALL.into_iter();
-        for measure in of_state.filter(|measure| *measure >= NamespaceMeasure::StoredBytes) {
+        let of_state = NamespaceMeasure::StoredBytes..=NamespaceMeasure::Aliases;
+        for measure in NamespaceMeasure::ALL.into_iter().filter(|one| of_state.contains(one)) {
             for (name, held) in self.bounds.held_since(measure, now).await?.iter() {
                 let of_namespace = usage.entry(name.as_str().into()).or_default();
                 of_namespace.used.insert(measure, held.as_use_of(measure));

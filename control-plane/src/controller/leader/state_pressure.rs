@@ -20,8 +20,10 @@ use ottla_telemetry::Metrics;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::limits::PRODUCERS_KEPT_MAX;
 use crate::state::State;
 use crate::state::merge_plan::MergeBacklog;
+use crate::state::size::PRODUCER_BYTES;
 
 /// The usage from which producers are slowed.
 const SLOWED_FROM_PERCENT: u64 = 80;
@@ -50,6 +52,11 @@ impl StatePressure {
             unmoved: Arc::default(),
             metrics,
         }
+    }
+
+    /// The number of producers beyond which they expire early: at most those that fill half of the state's memory.
+    pub fn producers_max(&self) -> u64 {
+        PRODUCERS_KEPT_MAX.min(self.bytes_max / 2 / PRODUCER_BYTES)
     }
 
     /// Measures a state, and sets the gauges.

@@ -17,6 +17,7 @@ mod hand_over;
 mod harness;
 mod held_claims;
 mod members;
+mod memory_shares;
 mod older_bucket;
 mod older_copies;
 mod owner;

@@ -37,6 +37,9 @@ pub enum NamespaceMeasure {
     GroupConfigs,
     /// Second names of topics.
     Aliases,
+    /// The bytes that it takes of each controller's memory. Version 0.4.0 cannot decode it, so it is only in a
+    /// [`MetadataReport`](super::MetadataReport).
+    MetadataBytes,
 }
 
 wire_enum!(NamespaceMeasure, "measure of a namespace", {
@@ -56,11 +59,12 @@ wire_enum!(NamespaceMeasure, "measure of a namespace", {
     14 Tokens,
     15 GroupConfigs,
     16 Aliases,
+    17 MetadataBytes,
 });
 
 impl NamespaceMeasure {
     /// All of them, in order.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::ProduceRate,
         Self::FetchRate,
         Self::Connections,
@@ -77,6 +81,7 @@ impl NamespaceMeasure {
         Self::Tokens,
         Self::GroupConfigs,
         Self::Aliases,
+        Self::MetadataBytes,
     ];
 
     /// The name of its hard limit. Released names never change.
@@ -98,6 +103,7 @@ impl NamespaceMeasure {
             Self::Tokens => "tokens",
             Self::GroupConfigs => "group.configs",
             Self::Aliases => "aliases",
+            Self::MetadataBytes => "metadata.bytes",
         }
     }
 
@@ -124,6 +130,9 @@ impl NamespaceMeasure {
             Self::Tokens => "Delegation tokens.",
             Self::GroupConfigs => "Groups with configs of their own.",
             Self::Aliases => "Aliases of topics.",
+            Self::MetadataBytes => {
+                "The memory of its metadata in each controller. At the limit, new entries are refused."
+            }
         }
     }
 
@@ -134,6 +143,6 @@ impl NamespaceMeasure {
 
     /// Whether its values may have a unit of bytes.
     pub fn counts_bytes(self) -> bool {
-        self.is_rate() || self == Self::StoredBytes
+        self.is_rate() || matches!(self, Self::StoredBytes | Self::MetadataBytes)
     }
 }

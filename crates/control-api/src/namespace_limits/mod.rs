@@ -11,11 +11,15 @@
 
 mod measure;
 mod reports;
+mod shares;
 
 pub use measure::NamespaceMeasure;
 pub use reports::{
     MeasuredUse, NamespaceGrants, NamespaceReport, NamespaceStanding, NamespaceUsage, RATE_PARTS,
     REPORT_INTERVAL, RateKey, RateOwner, RecordFlow,
+};
+pub use shares::{
+    CrowdedShare, METADATA_PERCENT_OF_DEFAULT, MemoryShare, MetadataReport, SchemaCharge, ShareKind,
 };
 
 use std::collections::BTreeMap;
@@ -60,7 +64,7 @@ pub enum NamespaceLimit {
     Soft(NamespaceMeasure),
     /// The rate that it gets while brokers are overloaded.
     Guaranteed(RecordFlow),
-    /// Its share of each bounded table of the state.
+    /// Its share of the controllers' memory, and of each bounded table of the state.
     MetadataPercent,
     /// The bytes of its subjects and schemas.
     SchemaBytes,
@@ -96,7 +100,9 @@ impl NamespaceLimit {
             Self::Guaranteed(RecordFlow::Fetch) => {
                 "The fetched bytes per second that it gets while others overload the brokers."
             }
-            Self::MetadataPercent => "Its share of each bounded table of the cluster's metadata.",
+            Self::MetadataPercent => {
+                "Its share of the controllers' memory for metadata, and of each bounded table."
+            }
             Self::SchemaBytes => "The bytes of its subjects and schemas in the registry.",
             Self::RequestPercent => {
                 "The time that each broker spends on its requests, in percent of one thread."
@@ -229,6 +235,19 @@ pub fn check(limits: &BTreeMap<String, String>) -> Result<BTreeMap<String, Strin
 pub fn metadata_percent(name: &NamespaceName, limits: &BTreeMap<String, String>) -> Option<u64> {
     let unset = (!name.is_default()).then_some(METADATA_PERCENT_DEFAULT);
     NamespaceLimit::MetadataPercent.value_in(limits).or(unset)
+}
+
+/// The same for the table of one measure, in a cluster that has namespaces.
+///
+/// Any user can fill the tables of transactions and of share partitions, so `default` leaves a part of them to others.
+pub fn percent_of_table(
+    name: &NamespaceName,
+    limits: &BTreeMap<String, String>,
+    measure: NamespaceMeasure,
+) -> Option<u64> {
+    use NamespaceMeasure::{OpenTransactions, SharePartitions, TransactionalIds};
+    let has_no_reserve = matches!(measure, TransactionalIds | OpenTransactions | SharePartitions);
+    metadata_percent(name, limits).or(has_no_reserve.then_some(METADATA_PERCENT_OF_DEFAULT))
 }
 
 /// The text of a refusal by a limit.

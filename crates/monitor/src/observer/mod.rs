@@ -39,7 +39,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ottla_control_api::namespace_limits::NamespaceUsage;
+use ottla_control_api::namespace_limits::{CrowdedShare, MetadataReport, NamespaceUsage};
 use ottla_control_api::view::WatchEvent;
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{
@@ -128,6 +128,8 @@ struct Observation {
 #[derive(Debug, Default)]
 struct ObservedAdditions {
     features: Vec<Arc<dyn ObservedFeature>>,
+    /// The shares of the metadata that are nearly used up.
+    shares: Vec<CrowdedShare>,
     /// The topics that links write.
     mirrors: BTreeSet<TopicId>,
     jobs: ObservedJobs,
@@ -147,7 +149,7 @@ impl ObservedAdditions {
         }
         let basis = JobBasis { previous: &self.jobs, namespaces, options, time_ms: survey.time_ms };
         let jobs = ObservedJobs::survey(survey, &features, basis).await?;
-        Ok(Self { features, mirrors: BTreeSet::new(), jobs })
+        Ok(Self { features, shares: Vec::new(), mirrors: BTreeSet::new(), jobs })
     }
 }
 
@@ -271,7 +273,7 @@ impl Observer {
             return Err(CallError::ShuttingDown);
         };
         let jobs = control.ask(queries::jobs()).await?;
-        let usage = control.ask(queries::namespace_usage()).await?;
+        let MetadataReport { usage, crowded } = control.ask(queries::metadata_report()).await?;
         let time_ms = seen.time_ms;
         let survey =
             FeatureSurvey { control, view: &view, jobs: &jobs, time_ms, topics: &seen.topics };
@@ -299,6 +301,7 @@ impl Observer {
         seen.tables = control.crowded_tables().await?;
         seen.transactions = control.transactions(None, true).await?;
         seen.average_requests(previous);
+        seen.added.shares = crowded;
         let topics = view.topics.iter().map(Arc::as_ref);
         seen.namespaces =
             ObservedNamespaces::of(&seen, topics, usage, &previous.namespaces, options.topics_max);

@@ -13,7 +13,7 @@ use super::RegistryCall;
 use super::read::select;
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::{CACHE_TRUST_TIME, LISTED_AT_ONCE};
-use crate::settings::{RegistryMode, SubjectConfig};
+use crate::settings::SubjectConfig;
 use crate::store::RegistryTransaction;
 use crate::store::values::{ContextValue, SchemaPlace, StoredVersion};
 use crate::subject::{SubjectName, SubjectPrefix};
@@ -80,7 +80,7 @@ impl RegistryCall<'_> {
             }
             if deletion == SchemaDeletion::Permanent && chosen.len() == versions.len() {
                 transaction.put(self.keys.config(subject), None::<&SubjectConfig>);
-                transaction.put(self.keys.mode(subject), None::<&RegistryMode>);
+                transaction.set_mode(subject, None);
             }
             transaction.invalidate_caches();
             if self.commit(transaction).await? {

@@ -140,7 +140,7 @@ impl RegistryCall<'_> {
         RegistryTransaction {
             documents: self.service().documents(self.caller),
             keys: &self.keys,
-            share: SchemaShare::of(self.service(), self.caller, &self.keys.scope),
+            share: Some(SchemaShare::of(self.service(), self.caller, &self.keys.scope)),
         }
     }
 

@@ -162,7 +162,7 @@ impl RegistryCall<'_> {
                     return Err(RegistryErrorKind::NotPermitted.saying(text));
                 }
             }
-            transaction.put(self.keys.mode(subject), mode.as_ref());
+            transaction.set_mode(subject, mode.as_ref());
             if self.commit(transaction).await? {
                 return Ok(settings.own_mode.unwrap_or(settings.mode));
             }

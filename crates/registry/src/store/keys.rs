@@ -81,6 +81,11 @@ impl RegistryKeys {
         self.of_kind(MODE_KIND).subject(subject)
     }
 
+    /// The document with the charge for a mode, whose own value has no room for it.
+    pub fn charge_of_mode(&self, subject: &SubjectName) -> KeyPath {
+        self.of_kind("w").subject(subject)
+    }
+
     pub fn schema(&self, context: &SubjectName, id: i32) -> KeyPath {
         self.of_kind("s").schema(context, id)
     }

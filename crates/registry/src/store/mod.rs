@@ -13,13 +13,13 @@ use bytes::Bytes;
 use ottla_format::command::{DocumentRange, DocumentRefusal};
 use ottla_format::state::DocumentEntry;
 use ottla_model::AppliedIndex;
-use ottla_service::{DocumentCommitError, DocumentTransaction};
+use ottla_service::{DocumentCommitError, DocumentTransaction, ServiceErrorKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use self::keys::{KeyPath, RegistryKeys, last_parts};
-use self::share::SchemaShare;
+use self::share::{SchemaShare, memory_of};
 use self::values::{
     ContextValue, SchemaPlace, StoredSchema, StoredVersion, decode_json, unreadable,
 };
@@ -32,7 +32,7 @@ use crate::subject::{SubjectName, SubjectPrefix};
 pub(crate) struct RegistryTransaction<'a> {
     pub documents: DocumentTransaction<'a>,
     pub keys: &'a RegistryKeys,
-    /// `None` in `default`, and for a job that only reads.
+    /// `None` for a job that only reads.
     pub share: Option<SchemaShare<'a>>,
 }
 
@@ -173,7 +173,25 @@ impl RegistryTransaction<'_> {
     }
 
     pub fn put(&mut self, path: KeyPath, value: Option<&impl Serialize>) {
-        self.write(path.key(), value.map(|value| json_of(value).into()));
+        let json = value.map(json_of);
+        let value = json.map(|json| self.charged(&json, 0).unwrap_or_else(|| json.into()));
+        self.write(path.key(), value);
+    }
+
+    /// See [`SchemaShare::charged`].
+    fn charged(&self, json: &[u8], other_bytes: usize) -> Option<Bytes> {
+        self.share.as_ref()?.charged(json, other_bytes).map(Bytes::from)
+    }
+
+    /// Sets or removes the mode of a subject.
+    pub fn set_mode(&mut self, subject: &SubjectName, mode: Option<&RegistryMode>) {
+        let key = self.keys.mode(subject).key();
+        let json = mode.map(json_of);
+        if self.share.as_ref().is_some_and(SchemaShare::has_users) {
+            let charge = json.as_ref().and_then(|json| self.charged(b"{}", memory_of(&key, json)));
+            self.write(self.keys.charge_of_mode(subject).key(), charge);
+        }
+        self.write(key, json.map(Bytes::from));
     }
 
     pub fn put_version(&mut self, version: &StoredVersion) {
@@ -206,11 +224,17 @@ impl RegistryTransaction<'_> {
             let target = place.context.parse_relative(&reference.subject)?;
             entries.push(self.keys.referrers(&target).number(reference.version));
         }
-        for entry in entries {
-            let key = entry.schema(&place.context, place.id).key();
-            self.write(key, encoded.as_ref().map(|_| Bytes::new()));
+        let key = self.keys.schema(&place.context, place.id).key();
+        let index_key = |entry: KeyPath| entry.schema(&place.context, place.id).key();
+        let index_keys: Vec<_> = entries.into_iter().map(index_key).collect();
+        // The schema is compressed, so its first index entry has the charge for all of them.
+        let other_entries: usize = index_keys.iter().skip(1).map(|key| memory_of(key, &[])).sum();
+        let bytes = encoded.as_ref().map(|encoded| memory_of(&key, encoded) + other_entries);
+        let mut charge = bytes.and_then(|bytes| self.charged(b"{}", bytes));
+        for index_key in index_keys {
+            self.write(index_key, encoded.as_ref().map(|_| charge.take().unwrap_or_default()));
         }
-        self.write(self.keys.schema(&place.context, place.id).key(), encoded);
+        self.write(key, encoded);
         Ok(())
     }
 
@@ -230,6 +254,12 @@ impl RegistryTransaction<'_> {
             Err(DocumentCommitError::Refused(DocumentRefusal::Full)) => {
                 let text = "the table of schemas is full: delete unused subjects permanently";
                 Err(RegistryErrorKind::NotPermitted.saying(text))
+            }
+            // The leader has refused it for a share, so a retry would not help.
+            Err(DocumentCommitError::Failed(error))
+                if error.kind == ServiceErrorKind::PolicyViolation =>
+            {
+                Err(RegistryErrorKind::NotPermitted.saying(error.to_string()))
             }
             Err(DocumentCommitError::Failed(error)) => Err(error.into()),
         }

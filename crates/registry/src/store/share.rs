@@ -1,12 +1,15 @@
 //! A namespace's share of the documents.
 //!
 //! One document counts the bytes of all its others. Every change reads and writes it, so the count is exact, and the
-//! changes of one namespace conflict with each other. `default` has no count: it may use all that is free.
+//! changes of one namespace conflict with each other.
+//!
+//! `default` has no such count. The leader sums its documents, and refuses a change beyond its share. It also keeps a
+//! share for each user of `default`, whose documents name it in a [`SchemaCharge`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_control_api::namespace_limits::NamespaceLimit;
+use ottla_control_api::namespace_limits::{NamespaceLimit, SchemaCharge};
 use ottla_format::command::DocumentRange;
 use ottla_format::limits::DOCUMENT_OVERHEAD_BYTES;
 use ottla_format::state::DocumentEntry;
@@ -18,7 +21,7 @@ use crate::content::json_of;
 use crate::error::{RegistryErrorKind, RegistryResult};
 use crate::limits::{ALL_NAMESPACES_BYTES_MAX, MEASURED_AT_ONCE, NAMESPACE_BYTES_DEFAULT};
 
-/// The writes of one transaction in a namespace other than `default`.
+/// The writes of one transaction.
 pub(crate) struct SchemaShare<'a> {
     service: &'a Service,
     caller: &'a Caller,
@@ -36,10 +39,20 @@ struct SchemaUsage {
 }
 
 impl<'a> SchemaShare<'a> {
-    /// `None` for `default`.
-    pub fn of(service: &'a Service, caller: &'a Caller, scope: &'a RegistryScope) -> Option<Self> {
-        let has_share = !scope.namespace().is_default();
-        has_share.then(|| Self { service, caller, scope, written: BTreeMap::new() })
+    pub fn of(service: &'a Service, caller: &'a Caller, scope: &'a RegistryScope) -> Self {
+        Self { service, caller, scope, written: BTreeMap::new() }
+    }
+
+    /// Whether the users of the namespace have shares.
+    pub fn has_users(&self) -> bool {
+        self.scope.namespace().is_default()
+    }
+
+    /// A JSON object with the caller's charge for it and for `other_bytes`. `None`: the caller has no share of its own,
+    /// or the value is no object.
+    pub fn charged(&self, json: &[u8], other_bytes: usize) -> Option<Vec<u8>> {
+        let user = self.has_users().then(|| self.service.user_with_share(self.caller))??;
+        SchemaCharge { user, other_bytes }.added_to(json)
     }
 
     pub fn note_write(&mut self, key: &Arc<str>, value: Option<&[u8]>) {
@@ -48,7 +61,7 @@ impl<'a> SchemaShare<'a> {
 
     /// Adds the new count to the transaction. Fails if its writes would exceed the share.
     pub async fn charge(&self, documents: &mut DocumentTransaction<'_>) -> RegistryResult<()> {
-        if self.written.is_empty() {
+        if self.written.is_empty() || self.scope.namespace().is_default() {
             return Ok(());
         }
         // The state machine would refuse it too, but as a conflict, which is repeated.
@@ -110,7 +123,7 @@ impl SchemaUsage {
     }
 }
 
-fn memory_of(key: &str, value: &[u8]) -> usize {
+pub(super) fn memory_of(key: &str, value: &[u8]) -> usize {
     key.len() + value.len() + DOCUMENT_OVERHEAD_BYTES
 }
 

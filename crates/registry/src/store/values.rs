@@ -198,6 +198,7 @@ mod tests {
             (keys.context(&subject), "~ottla~team~sr  c eu"),
             (keys.config(&subject), "~ottla~team~sr  k eu a"),
             (keys.mode(&subject), "~ottla~team~sr  m eu a"),
+            (keys.charge_of_mode(&subject), "~ottla~team~sr  w eu a"),
             (keys.schema(&subject, 5), "~ottla~team~sr  s eu 0000000005"),
             (keys.versions(&subject).number(2), "~ottla~team~sr  v eu a 0000000002"),
             (keys.use_of(5, &subject, 2), "~ottla~team~sr  u eu 0000000005 eu a 0000000002"),

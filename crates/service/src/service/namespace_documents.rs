@@ -1,4 +1,4 @@
-//! The documents of a namespace: its schemas and its tables.
+//! The documents of a namespace: its schemas, its tables and the reports of its jobs.
 //!
 //! Their keys have the prefix of its stored names, so its description and its deletion need no registry on this node.
 
@@ -16,6 +16,9 @@ use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 /// The removals in one command. With the longest keys, they have half the size of the largest document.
 const REMOVALS_AT_ONCE: usize = 500;
+
+/// The beginning of the keys of documents about jobs. The kind of the document and the stored name of the job follow.
+const JOB_DOCUMENTS: &str = "job\0";
 
 /// The names in the documents of a namespace, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -90,7 +93,8 @@ impl Service {
         })
     }
 
-    /// Removes the schemas of a namespace whose topics are deleted, and drops its tables. It can be repeated.
+    /// Removes the schemas and the reports of jobs of a namespace whose topics are deleted, and drops its tables.
+    /// It can be repeated.
     pub(super) async fn delete_namespace_documents(
         &self,
         caller: &Caller,
@@ -100,8 +104,35 @@ impl Service {
         for table in self.tables_of(caller, namespace).await? {
             self.remove_table(caller, &table).await?;
         }
+        self.remove_job_documents(caller, namespace).await?;
         self.remove_schemas(caller, &RegistryScope::of(namespace.clone())).await?;
         ottla_env::delay(RegistryScope::CACHE_TRUST_TIME).await;
+        Ok(())
+    }
+
+    /// Otherwise a later namespace of the name would inherit the losses of these jobs.
+    async fn remove_job_documents(
+        &self,
+        caller: &Caller,
+        namespace: &NamespaceName,
+    ) -> Result<(), ServiceError> {
+        let all = vec![DocumentRange::Prefix(JOB_DOCUMENTS.into())];
+        let mut found = self.documents(caller).read(all).await?.concat();
+        found.retain(|entry| {
+            let job = entry.key.splitn(3, '\0').nth(2).unwrap_or_default();
+            NamespaceName::prefix_in(job) == namespace.prefix()
+        });
+        for part in found.chunks(REMOVALS_AT_ONCE) {
+            let mut documents = self.documents(caller);
+            part.iter().for_each(|entry| documents.write(Arc::clone(&entry.key), None));
+            documents.commit().await.map_err(|error| match error {
+                DocumentCommitError::Refused(refusal) => ServiceError::new(
+                    Kind::Internal,
+                    format!("cannot remove the reports of the namespace's jobs: {refusal:?}"),
+                ),
+                DocumentCommitError::Failed(error) => error,
+            })?;
+        }
         Ok(())
     }
 

@@ -5,7 +5,8 @@
 
 use bytes::Bytes;
 use ottla_control_api::{JobStatus, JobSummary, TypedCalls as _, commands, queries};
-use ottla_format::command::{JobChange, JobDefinition};
+use ottla_format::command::{DocumentRange, JobChange, JobDefinition};
+use ottla_format::owned::{OwnerHead, OwnerKeys};
 use ottla_model::{AclOperation, JobId, NamespaceName, ResourceType};
 
 use super::jobs::refusal;
@@ -24,6 +25,37 @@ pub enum OwnedJobChange {
     Delete,
     /// Deletes it, unless it is a later one than this.
     DeleteOnly(JobId),
+}
+
+/// The jobs of one kind.
+#[derive(Clone, Copy)]
+struct JobCounts {
+    all: usize,
+    of_namespace: usize,
+    /// `None` for a caller without a share of its own.
+    of_user: Option<usize>,
+}
+
+impl JobCounts {
+    /// Checks that one more fits.
+    fn check(self, kind: &str) -> Result<(), ServiceError> {
+        let Self { all, of_namespace, of_user } = self;
+        let free = OWNED_JOBS_MAX.saturating_sub(all);
+        // Each further job of the namespace is also one free job less.
+        let left_to_namespace = free.saturating_sub(of_namespace) / 2;
+        let message = match of_user {
+            _ if of_namespace >= free => format!(
+                "the namespace has {of_namespace} jobs of the kind {kind}, which is its share of the \
+                 cluster's {OWNED_JOBS_MAX}: delete one"
+            ),
+            Some(own) if own >= left_to_namespace => format!(
+                "the user has {own} jobs of the kind {kind}, which is its share of the namespace's \
+                 room: delete one"
+            ),
+            _ => return Ok(()),
+        };
+        Err(ServiceError::new(Kind::PolicyViolation, message))
+    }
 }
 
 impl Service {
@@ -49,7 +81,8 @@ impl Service {
         Ok(find(&self.stored_jobs().await?, kind, stored.as_str()))
     }
 
-    /// Checks that the caller's namespace has room for one more job of this kind.
+    /// Checks that the caller's namespace has room for one more job of this kind. A user of `default` also has a share
+    /// of that room: as many jobs as it leaves free.
     pub async fn check_owned_job_room(
         &self,
         caller: &Caller,
@@ -58,15 +91,26 @@ impl Service {
         let namespace = caller.namespace();
         let mut jobs = self.stored_jobs().await?;
         jobs.retain(|job| *job.kind == *kind);
-        let own = jobs.iter().filter(|job| is_in(job, &namespace)).count();
-        if own < OWNED_JOBS_MAX.saturating_sub(jobs.len()) {
-            return Ok(());
-        }
-        let message = format!(
-            "the namespace has {own} jobs of the kind {kind}, which is its share of the cluster's \
-             {OWNED_JOBS_MAX}: delete one"
-        );
-        Err(ServiceError::new(Kind::PolicyViolation, message))
+        let all = jobs.len();
+        jobs.retain(|job| is_in(job, &namespace));
+        let of_user = match self.user_with_share(caller).filter(|_| namespace.is_default()) {
+            Some(user) => Some(self.count_jobs_of(caller, user, &jobs).await?),
+            None => None,
+        };
+        JobCounts { all, of_namespace: jobs.len(), of_user }.check(kind)
+    }
+
+    /// The number of these jobs whose ids are in the share of a user.
+    async fn count_jobs_of(
+        &self,
+        caller: &Caller,
+        user: u64,
+        jobs: &[JobSummary],
+    ) -> Result<usize, ServiceError> {
+        let keys = jobs.iter().map(|job| DocumentRange::Key(OwnerKeys(&job.name).head()));
+        let heads = self.documents(caller).read(keys.collect()).await?.concat();
+        let heads = heads.iter().filter_map(|head| OwnerHead::decode(&head.value).ok());
+        Ok(heads.filter(|head| head.user == user).count())
     }
 
     /// Changes the job of this kind that a transactional id has.
@@ -134,4 +178,28 @@ fn find(jobs: &[JobSummary], kind: &str, name: &str) -> Option<JobId> {
 
 fn is_in(job: &JobSummary, namespace: &NamespaceName) -> bool {
     NamespaceName::prefix_in(&job.name) == namespace.prefix()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of jobs that a caller can add to those of its namespace.
+    fn room(present: usize, has_share: bool) -> usize {
+        let fits = |own: &usize| {
+            let all = present + own;
+            JobCounts { all, of_namespace: all, of_user: has_share.then_some(*own) }
+                .check("k")
+                .is_ok()
+        };
+        (0..).take_while(fits).count()
+    }
+
+    #[test]
+    fn a_user_leaves_room_for_the_next_user_and_for_an_administrator() {
+        assert_eq!(room(0, false), 250);
+        assert_eq!(room(0, true), 125);
+        assert_eq!(room(125, true), 63);
+        assert_eq!(room(125 + 63, false), 62);
+    }
 }

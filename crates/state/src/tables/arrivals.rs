@@ -41,6 +41,11 @@ impl ArrivalTable {
         self.0.insert(partition, entry);
     }
 
+    /// The partitions that have an entry.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.0.keys().copied()
+    }
+
     pub(crate) fn topic_deleted(&mut self, topic: TopicId, tracker: &mut ChangeTracker) {
         let partition = |index| PartitionId { topic, index: PartitionIndex(index) };
         for (id, entry) in self.0.clone().range(partition(0)..=partition(i32::MAX)) {

@@ -10,6 +10,7 @@ use ottla_format::owned::{OwnerHead, OwnerKeys};
 use ottla_format::state::{DocumentEntry, StateKey, StateKeyKind, StateRecord};
 use ottla_model::{AppliedIndex, NamespaceName};
 
+use super::document_kinds::SchemaBytes;
 use super::table::{
     Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
 };
@@ -40,6 +41,7 @@ pub struct DocumentTable {
     owned_bytes: usize,
     /// The same by the user of their heads.
     owned_by_user: OrdMap<u64, usize>,
+    schema_bytes: SchemaBytes,
 }
 
 /// The share of a document in the bound of the table.
@@ -84,6 +86,16 @@ impl DocumentTable {
     /// A document.
     pub fn get(&self, key: &str) -> Option<&DocumentEntry> {
         self.entries.get(self.numbers.get(key)?)
+    }
+
+    /// All documents, the oldest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &DocumentEntry> {
+        self.entries.values()
+    }
+
+    /// The memory of the registry's documents.
+    pub(crate) fn schema_bytes(&self) -> &SchemaBytes {
+        &self.schema_bytes
     }
 
     /// The documents of a range behind the key `after`, in the order of their keys.
@@ -139,6 +151,7 @@ impl DocumentTable {
             tracker.removed(number.state_key(), &before);
             tracker.counts.text_bytes -= before.text_bytes() as u64;
             self.memory_bytes -= memory_of(&before.key, &before.value);
+            self.schema_bytes.count(&before.key, &before.value, -1);
             if let Some(WeighedOwner { prefix, user, weight }) = weighed_head(&before) {
                 self.owned_bytes -= weight;
                 subtract(&mut self.owned_by_namespace, prefix.to_owned(), weight);
@@ -160,6 +173,7 @@ impl DocumentTable {
         entry: DocumentEntry,
     ) -> Result<(), Contradiction> {
         self.memory_bytes += memory_of(&entry.key, &entry.value);
+        self.schema_bytes.count(&entry.key, &entry.value, 1);
         if let Some(WeighedOwner { prefix, user, weight }) = weighed_head(&entry) {
             self.owned_bytes += weight;
             *self.owned_by_namespace.entry(prefix.to_owned()).or_default() += weight;

@@ -4,12 +4,14 @@
 //! `ChangeTracker`. It knows no other table and no command. Loads, snapshots, the checkpoint and the
 //! digest reach it through the trait `Table`.
 
+pub(crate) mod account;
 pub mod arrivals;
 pub mod brokers;
 pub mod compactions;
 mod copied_extents;
 pub mod deliveries;
 pub mod departures;
+pub(crate) mod document_kinds;
 pub mod documents;
 pub mod entity_configs;
 pub mod expiry_delays;
@@ -44,6 +46,7 @@ use ottla_model::{AppliedIndex, ClusterId};
 
 use crate::change_tracker::ChangeTracker;
 use crate::change_tracker::digest::StateDigest;
+use account::{Account, Charged as _, MemoryLedger};
 use table::{Contradiction, RecordBytes, RecordChange, Table, merge_by_kind};
 
 /// Defines [`State`], and the calls of each method of `Table` on all of its tables.
@@ -97,6 +100,12 @@ macro_rules! tables {
 
             pub(crate) fn digest_of_loaded_tables(&self, digest: &mut StateDigest) {
                 $(self.$field.digest_after_load(digest);)*
+            }
+
+            pub(crate) fn charge_tables(&self, ledger: &mut MemoryLedger) {
+                $(if let Account::Namespaces(charge) = <$table>::ACCOUNT {
+                    charge(self, ledger);
+                })*
             }
 
             pub(crate) fn text_bytes_of_tables(&self) -> u64 {

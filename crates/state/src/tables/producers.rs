@@ -119,6 +119,11 @@ struct Producer {
 pub struct Producers(OrdMap<ProducerId, Arc<Producer>>);
 
 impl Producers {
+    /// Their number.
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     /// All producers, by id.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (ProducerId, &ProducerEntry)> {
         self.0.iter().map(|(id, producer)| (*id, &producer.entry))

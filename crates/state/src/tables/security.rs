@@ -114,9 +114,14 @@ impl SecurityTables {
         index.range((key.clone(), 0)..=(key, u64::MAX)).map(|(_, number)| &*self.entries[number])
     }
 
+    /// The entries of all tables.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &SecurityEntry> {
+        self.entries.values().map(|entry| &**entry)
+    }
+
     /// The entries of a table.
     pub(crate) fn entries_of(&self, table: SecurityTable) -> impl Iterator<Item = &SecurityEntry> {
-        self.entries.values().map(|entry| &**entry).filter(move |entry| entry.table() == table)
+        self.iter().filter(move |entry| entry.table() == table)
     }
 
     /// The bytes of a table's texts.

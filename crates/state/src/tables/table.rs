@@ -2,6 +2,7 @@
 
 use ottla_format::state::{StateKey, StateKeyKind, StateRecord, StoredValue, put_value};
 
+use super::account::Charged;
 use crate::change_tracker::ChangeTracker;
 use crate::change_tracker::digest::StateDigest;
 
@@ -28,8 +29,9 @@ pub(crate) const FOREIGN_RECORD: Contradiction = "a record of another table";
 
 /// A part of the state, as snapshots, the checkpoint and the digest see it.
 ///
-/// A clone is cheap: the state is copied for each query and each checkpoint.
-pub(crate) trait Table: Clone + Default {
+/// A clone is cheap: the state is copied for each query and each checkpoint. Every table also names the payer of
+/// its memory, in `charges/accounts.rs`.
+pub(crate) trait Table: Charged + Clone + Default {
     /// The kinds of its records. Each kind has one table.
     const KINDS: &[StateKeyKind];
 

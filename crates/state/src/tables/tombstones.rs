@@ -37,6 +37,11 @@ impl Tombstones {
         self.all.len()
     }
 
+    /// All of them.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &TombstoneEntry> {
+        self.all.values().map(|entry| &**entry)
+    }
+
     /// Those of a partition, the oldest first.
     pub(crate) fn of(
         &self,
@@ -93,7 +98,7 @@ impl Tombstones {
 }
 
 /// The bytes of a tombstone's texts and list.
-fn text_bytes(entry: &TombstoneEntry) -> u64 {
+pub(crate) fn text_bytes(entry: &TombstoneEntry) -> u64 {
     let of_offsets = entry
         .offsets
         .as_ref()

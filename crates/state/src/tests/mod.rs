@@ -5,6 +5,7 @@ mod ages;
 mod assertions;
 mod assignments;
 mod brokers;
+mod charges;
 mod commit;
 mod documents;
 mod events;

@@ -220,6 +220,14 @@ groups:
           summary: A table of the cluster's state nears its bound.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#table_nearly_full
 
+      - alert: OttlaMetadataShareFull
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="metadata_share_full"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: The namespace default nears its share of the metadata, or exceeds it.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#metadata_share_full
+
       - alert: OttlaStorageNeglected
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"no_compactor|job_paused|deletions_behind|objects_unreadable|store_errors"}) > 0
         for: 30m

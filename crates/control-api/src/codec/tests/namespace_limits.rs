@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ottla_model::{BrokerId, TopicId};
 
 use crate::namespace_limits::{
-    MeasuredUse, NamespaceGrants, NamespaceMeasure, NamespaceReport, NamespaceStanding, RateKey,
-    RateOwner, RecordFlow,
+    CrowdedShare, MeasuredUse, MetadataReport, NamespaceGrants, NamespaceMeasure, NamespaceReport,
+    NamespaceStanding, RateKey, RateOwner, RecordFlow, ShareKind,
 };
 use crate::security::SecurityTable;
 use crate::{BoundedTable, CrowdedTable, Query, QueryResult};
@@ -28,7 +28,8 @@ pub(super) fn queries() -> Vec<Query> {
         connections: [("red".into(), 3)].into(),
         needs_stored_bytes: true,
     };
-    vec![Query::ReportNamespaces(report), Query::NamespaceUsage]
+    let start = Query::AdmitShareStart("g".into(), vec![super::PARTITION]);
+    vec![Query::ReportNamespaces(report), Query::NamespaceUsage, Query::MetadataReport, start]
 }
 
 pub(super) fn results() -> Vec<QueryResult> {
@@ -41,7 +42,27 @@ pub(super) fn results() -> Vec<QueryResult> {
     let standing = NamespaceStanding {
         id: 7 << 80,
         limits: [("partitions".to_owned(), "10".to_owned())].into(),
-        used: NamespaceMeasure::ALL.map(|measure| (measure, used)).into(),
+        used: NamespaceMeasure::ALL[..16].iter().map(|measure| (*measure, used)).collect(),
+    };
+    let memory = [(NamespaceMeasure::MetadataBytes, used)].into();
+    let kinds = [
+        ShareKind::Memory,
+        ShareKind::Producers,
+        ShareKind::Schemas,
+        ShareKind::UserSchemas,
+        ShareKind::Jobs,
+    ];
+    let share = |kind| CrowdedShare {
+        namespace: "red".into(),
+        kind,
+        used: 900,
+        max: 1_000,
+        has_refused: true,
+        parts: [("jobs".to_owned(), 900)].into(),
+    };
+    let report = MetadataReport {
+        usage: [("red".into(), NamespaceStanding { used: memory, ..standing.clone() })].into(),
+        crowded: kinds.map(share).into(),
     };
     let crowded =
         |table| CrowdedTable { table: BoundedTable::Security(table), percent: 81, main_user: None };
@@ -51,5 +72,6 @@ pub(super) fn results() -> Vec<QueryResult> {
         ),
         QueryResult::NamespaceGrants(grants),
         QueryResult::NamespaceUsage([("red".into(), standing)].into()),
+        QueryResult::MetadataReport(report),
     ]
 }

@@ -5,6 +5,7 @@ mod consumers;
 mod failures;
 mod namespaces;
 mod nodes;
+mod shares;
 mod storage;
 mod tables;
 
@@ -25,6 +26,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::deletions(seen).into_iter().collect(),
         storage::purge(seen).into_iter().collect(),
         tables::crowded(seen),
+        shares::crowded(&seen.added.shares),
         consumers::stuck_transactions(seen, options),
         failures::failing_clients(seen),
         namespaces::at_hard_limits(seen),

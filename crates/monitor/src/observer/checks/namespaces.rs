@@ -1,7 +1,7 @@
 //! The checks of the limits of namespaces. Clients that a rate throttles have a finding of their own.
 
 use ottla_control_api::namespace_limits::{
-    MeasuredUse, NamespaceLimit, NamespaceMeasure, NamespaceStanding, metadata_percent,
+    MeasuredUse, NamespaceLimit, NamespaceMeasure, NamespaceStanding, percent_of_table,
 };
 use ottla_model::NamespaceName;
 
@@ -14,11 +14,13 @@ type PassedLimit = Option<(NamespaceLimit, u64)>;
 pub(super) fn at_hard_limits(seen: &Observation) -> Vec<Finding> {
     each(seen, "namespace_at_limit", "has reached", |name, standing, measure, used| {
         let hard = NamespaceLimit::Hard(measure);
-        let max = hard.value_in(&standing.limits).filter(|_| !measure.is_rate());
+        // The share of memory has a check of its own.
+        let is_checked = !measure.is_rate() && measure != NamespaceMeasure::MetadataBytes;
+        let max = hard.value_in(&standing.limits).filter(|_| is_checked);
         let reached = max.filter(|max| used.amount >= *max).map(|max| (hard, max));
         // The last entry that fits can leave the rounded percentage just below the share.
         let is_full = |percent: &u64| used.table_percent > 0 && used.table_percent + 1 >= *percent;
-        let share = metadata_percent(name, &standing.limits).filter(is_full);
+        let share = percent_of_table(name, &standing.limits, measure).filter(is_full);
         reached.or(share.map(|percent| (NamespaceLimit::MetadataPercent, percent)))
     })
 }

@@ -48,7 +48,7 @@ fn finding(CrowdedTable { table, percent, main_user }: &CrowdedTable) -> Finding
             ("delete unused namespaces", "namespace list")
         }
         BoundedTable::Security(SecurityTable::Aliases) => ("delete unused aliases", "alias list"),
-        BoundedTable::Documents => ("delete unused subjects permanently", "schema list"),
+        BoundedTable::Documents => ("delete unused subjects permanently, or cuts", "schema list"),
         BoundedTable::OwnedDocuments => {
             ("delete unused sources and pipelines, and expire steps", "source list")
         }

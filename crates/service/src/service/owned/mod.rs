@@ -95,6 +95,11 @@ impl Service {
         self.propose_owned(caller, command).await
     }
 
+    /// The caller in the shares of users. `None` for an administrator, who has only the bounds of its namespace.
+    pub fn user_with_share(&self, caller: &Caller) -> Option<u64> {
+        Some(share_holder(self.access(caller))).filter(|user| *user != 0)
+    }
+
     /// Whether the caller has READ on all topics that an id holds. Otherwise it could defer their purge for ever.
     async fn may_read_held(
         &self,

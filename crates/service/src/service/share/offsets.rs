@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery};
+use ottla_control_api::{
+    CallError, SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery, TypedCalls as _, queries,
+};
 use ottla_env::compiled_once;
 use ottla_format::command::{ShareOperation, ShareRefusal};
 use ottla_groups::GroupError;
@@ -13,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::configs::share::OffsetReset;
 use crate::late_requests::deadlines::retry;
-use crate::limits::CHANGE_WAIT_MAX;
+use crate::limits::{CHANGE_WAIT_MAX, SHARE_ADMISSION_TIME_MAX};
 use crate::service::{
     AclOperation, Caller, IsolationLevel, PartitionsOf, Service, ServiceError,
     ServiceErrorKind as Kind, partition_of,
@@ -79,6 +81,9 @@ impl Service {
         let configs = self.current_configs().await.map_err(|_| Kind::WrongBroker)?;
         let reset =
             configs.of_group(group).text(ShareConfigs::OFFSET_RESET).and_then(OffsetReset::parse);
+        if self.admit_share_start(group, ids.clone()).await.is_err() {
+            return Ok(ids.into_iter().map(|id| (id, ShareRefusal::Full)).collect());
+        }
         let mut starts = Vec::new();
         for id in ids {
             starts.push((
@@ -96,6 +101,25 @@ impl Service {
             .await
             .map_err(|_| Kind::WrongBroker)?;
         Ok(started.map_err(|_| Kind::UnknownTopic)?.refused)
+    }
+
+    /// Checks that the group's namespace has room for the group and for its state in these partitions.
+    async fn admit_share_start(
+        &self,
+        group: &GroupId,
+        partitions: Vec<PartitionId>,
+    ) -> Result<(), ServiceError> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let ask = || {
+            self.context.control.ask(queries::admit_share_start(group.clone(), partitions.clone()))
+        };
+        match retry(self.random(), Instant::now() + SHARE_ADMISSION_TIME_MAX, ask).await {
+            Err(refusal @ CallError::OverLimit(_)) => Err(refusal.into()),
+            // An earlier leader does not know the query. Without any leader, the start itself fails.
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     async fn first_start(
@@ -265,6 +289,8 @@ impl Service {
         if group.as_str().is_empty() {
             return Err(Kind::Group(GroupError::InvalidGroupId).into());
         }
+        let set = starts.iter().filter_map(|(id, start)| start.map(|_| *id));
+        self.admit_share_start(group, set.collect()).await?;
         let entry =
             self.access(caller).of_stored().audit(action, ResourceType::Group, group.as_str());
         let reset = ShareOperation::Reset(starts.iter().map(|(id, start)| (*id, *start)).collect());

@@ -118,6 +118,7 @@ pub struct Topics {
     by_folded_name: OrdMap<String, TopicId>,
     partition_count: usize,
     assigned_replicas: usize,
+    config_count: usize,
     producer_expiry: ProducerExpiryIndex,
     /// The topics that were deleted last, oldest first. An id never comes back (I-ONE).
     deleted: Arc<Vec<TopicId>>,
@@ -172,6 +173,11 @@ impl Topics {
     /// The number of replicas in the assignments of all topics.
     pub fn assigned_replicas(&self) -> usize {
         self.assigned_replicas
+    }
+
+    /// The number of configs that are set, in all topics.
+    pub(crate) fn config_count(&self) -> usize {
+        self.config_count
     }
 
     /// A topic whose name equals this one or collides with it.
@@ -252,7 +258,9 @@ impl Topics {
         let (key, before) = (StateKey::Topic(info.id), topic.entry());
         tracker.counts.text_bytes -= topic.text_bytes();
         self.assigned_replicas -= topic.info.assigned_replicas();
+        self.config_count -= topic.info.configs.len();
         self.assigned_replicas += info.assigned_replicas();
+        self.config_count += info.configs.len();
         topic.has_log_append_time = has_log_append_time(&info);
         topic.info = info;
         tracker.counts.text_bytes += topic.text_bytes();
@@ -270,6 +278,7 @@ impl Topics {
         self.by_folded_name.remove(&folded(&topic.info.name));
         self.partition_count -= topic.partitions.len();
         self.assigned_replicas -= topic.info.assigned_replicas();
+        self.config_count -= topic.info.configs.len();
         tracker.counts.text_bytes -= topic.text_bytes();
         let mut released = ReleasedExtents::default();
         for (id, partition) in topic.partitions() {
@@ -338,6 +347,7 @@ impl Topics {
     fn insert(&mut self, topic: Topic) {
         self.partition_count += topic.partitions.len();
         self.assigned_replicas += topic.info.assigned_replicas();
+        self.config_count += topic.info.configs.len();
         self.by_folded_name.insert(folded(&topic.info.name), topic.info.id);
         self.by_id.insert(topic.info.id, Arc::new(topic));
     }

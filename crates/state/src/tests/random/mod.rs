@@ -343,6 +343,7 @@ impl Comparison {
             self.group_epochs.push(epoch);
         }
         self.state.check().unwrap();
+        super::charges::check_ledger(&self.state);
         invariants::forward(&before, &self.state).unwrap();
         // The one change for a fenced author: a broker that had vanished counts as one that left.
         let is_late_leave = matches!(command.body, CommandBody::FenceBroker(author)
@@ -449,7 +450,7 @@ impl Comparison {
     }
 }
 
-fn metadata(members: usize) -> GroupMetadata {
+pub(super) fn metadata(members: usize) -> GroupMetadata {
     let member = GroupMember {
         member_id: "m".into(),
         instance_id: None,
