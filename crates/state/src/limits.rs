@@ -98,6 +98,10 @@ pub const DOCUMENT_PAGE_BYTES: usize = 1 << 20;
 /// has room for the positions of sources and for the metadata that Kafka Streams commits beside an offset.
 pub const SHORT_VALUE_BYTES: usize = 256;
 
+/// A change that adds at most this to the documents of an id counts as its next position: the offsets of some
+/// thousand partitions.
+pub const POSITION_GROWTH_BYTES: u64 = 64 << 10;
+
 /// The configs of a topic can always grow to this weight: about fifteen ordinary ones.
 pub const SHORT_CONFIGS_BYTES: u64 = 2_048;
 

@@ -20,7 +20,7 @@ use ottla_model::{GroupId, GroupNumber, NamespaceName, PartitionId};
 
 use super::weights;
 use crate::State;
-use crate::limits::{SHORT_CONFIGS_BYTES, SHORT_VALUE_BYTES};
+use crate::limits::{POSITION_GROWTH_BYTES, SHORT_CONFIGS_BYTES, SHORT_VALUE_BYTES};
 use crate::namespace_usage::NamespaceGrowth;
 use crate::size::{
     ASSIGNED_REPLICA_BYTES, GROUP_OFFSET_BYTES, SECURITY_ENTRY_BYTES, SHARE_PARTITION_BYTES,
@@ -37,8 +37,8 @@ pub enum GrowthClass {
     New,
     /// The growth of a group or an id that exists. It has an eighth of the share as headroom.
     Running,
-    /// The work of an administrator. It has a quarter.
-    Administrative,
+    /// The work of an administrator, or the next position of a running job. It has a quarter.
+    Essential,
     /// The content of an open transaction. It has a quarter too, and beyond that waits for other transactions to end.
     Transient,
 }
@@ -50,7 +50,7 @@ impl GrowthClass {
         match self {
             Self::New => share,
             Self::Running => base + share / 8,
-            Self::Administrative | Self::Transient => base + share / 4,
+            Self::Essential | Self::Transient => base + share / 4,
         }
     }
 }
@@ -126,9 +126,8 @@ impl State {
                 self.weigh_offsets(&commit.group, &commit.offsets, &mut sums);
             }
             CommandBody::ChangeOwned(change) => {
-                let is_new = !self.owns_documents(change.id.as_str());
-                let class = if is_new { GrowthClass::New } else { GrowthClass::Running };
-                sums.add(change.id.as_str(), self.owned_growth(change), class);
+                let bytes = self.owned_growth(change);
+                sums.add(change.id.as_str(), bytes, self.owned_class(change, bytes));
             }
             CommandBody::ChangeDocuments(change) => self.weigh_documents(change, &mut sums),
             // The job of an id follows its documents, which had to fit the share. Other jobs are those of operators.
@@ -258,6 +257,15 @@ impl State {
         replacement.growth()
     }
 
+    /// The class of a change that adds these bytes to the documents of an id.
+    pub(super) fn owned_class(&self, command: &ChangeOwned, bytes: u64) -> GrowthClass {
+        match self.owns_documents(command.id.as_str()) {
+            false => GrowthClass::New,
+            true if bytes > POSITION_GROWTH_BYTES => GrowthClass::Running,
+            true => GrowthClass::Essential,
+        }
+    }
+
     /// The documents of jobs and of operators are charged, but the share of memory never refuses them.
     fn weigh_documents<'a>(&self, change: &'a DocumentChange, sums: &mut MemorySums<'a>) {
         let mut by_prefix: BTreeMap<&str, Replacement> = BTreeMap::new();
@@ -287,7 +295,7 @@ pub(super) fn last_values(change: &DocumentChange) -> BTreeMap<&str, Option<&Byt
 /// The topics of operators and of links are in `default`, where the groups of any user can fill the share.
 fn topic_class(stored_name: &str) -> GrowthClass {
     match NamespaceName::prefix_in(stored_name) {
-        "" => GrowthClass::Administrative,
+        "" => GrowthClass::Essential,
         _ => GrowthClass::New,
     }
 }
@@ -307,7 +315,7 @@ fn add_entries<'a>(growth: &'a NamespaceGrowth, sums: &mut MemorySums<'a>) {
     let of_security = added.count * SECURITY_ENTRY_BYTES + added.bytes;
     match measure {
         Measure::AssignedReplicas => {
-            sums.add(name, added.count * ASSIGNED_REPLICA_BYTES, GrowthClass::Administrative);
+            sums.add(name, added.count * ASSIGNED_REPLICA_BYTES, GrowthClass::Essential);
         }
         Measure::SharePartitions => {
             sums.add(name, added.count * SHARE_PARTITION_BYTES, GrowthClass::Running);
@@ -319,7 +327,7 @@ fn add_entries<'a>(growth: &'a NamespaceGrowth, sums: &mut MemorySums<'a>) {
         Measure::Credentials | Measure::Acls | Measure::Quotas | Measure::Aliases
             if !namespace.is_default() =>
         {
-            sums.add(name, of_security, GrowthClass::Administrative);
+            sums.add(name, of_security, GrowthClass::Essential);
         }
         _ => {}
     }

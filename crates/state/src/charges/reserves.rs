@@ -2,9 +2,9 @@
 //!
 //! | Of the 512 MiB of documents | May fill them up to |
 //! | --- | --- |
-//! | schemas, which have 320 MiB in all; new positions and holds of transactional ids | 464 MiB |
+//! | schemas, which have 320 MiB in all; new transactional ids with documents, and large additions to them | 464 MiB |
 //! | cuts and the ledgers of links | 496 MiB |
-//! | short positions and holds that exist, tables, and the status of jobs | all |
+//! | the positions and holds of ids that exist, tables, and the status of jobs | all |
 //!
 //! These checks read the applied state and miss the commands in flight. Each reserve is far larger than those.
 
@@ -18,7 +18,7 @@ use ottla_format::hold::RecordHold;
 use ottla_format::owned::OwnerKeys;
 use ottla_model::{NamespaceName, TopicId, human_bytes};
 
-use super::growth::{Replacement, last_values};
+use super::growth::{GrowthClass, Replacement, last_values};
 use crate::State;
 use crate::limits::{
     CROWDED_PERCENT, DEFAULT_SCHEMAS_BYTES, JOBS_OF_IDS_MAX, JOBS_WITH_OWNER_MAX,
@@ -53,7 +53,10 @@ impl State {
             }
             CommandBody::ChangeOwned(change) => {
                 let growth = self.owned_growth(change);
-                self.tenants_refusal(growth).or_else(|| self.holds_refusal(change))
+                let is_position = self.owned_class(change, growth) == GrowthClass::Essential;
+                self.tenants_refusal(growth)
+                    .filter(|_| !is_position)
+                    .or_else(|| self.holds_refusal(change))
             }
             CommandBody::ChangeJob(JobChange::Create(job)) => self.jobs_refusal(job),
             _ => None,

@@ -265,7 +265,8 @@ fn tenants_leave_documents_to_operators_and_operators_to_running_jobs() {
     let (cuts, refusal) = fill(fixture, large("cut\0part\0\0c\0"));
     assert!(cuts >= 7 && refusal.contains("reserved for running jobs"), "{cuts}: {refusal}");
     assert!(!fits(fixture, &position("~ottla~red~new", 8)));
-    assert!(fits(fixture, &position("~ottla~red~running", 9)));
+    assert!(fits(fixture, &position("~ottla~red~running", 9_000)));
+    assert!(!fits(fixture, &position("~ottla~red~running", 1 << 20)));
     let hold = RecordHold::key(TopicId(2), RecordHold::OF_TABLE);
     for key in [&*hold, &TableRecord::key_of("t"), "job\0loss\0p"] {
         assert!(fits(fixture, &write(key, Some(vec![0; 9_000].into()))), "{key:?}");
