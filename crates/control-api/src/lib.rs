@@ -58,6 +58,7 @@ mod offsets_topic;
 mod plane;
 mod producer_ids;
 mod query;
+mod query_rows;
 pub mod quorum;
 pub mod remote;
 mod retriable;

@@ -27,50 +27,7 @@ use crate::{
     SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
 };
 
-/// Defines [`Query`] with its encoding, and the module [`queries`].
-macro_rules! queries {
-    ($(
-        $(#[$doc:meta])*
-        $number:literal $variant:ident
-        $(($($item:ident: $item_type:ty),*))?
-        $({ $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)* })?
-        as $name:ident -> $result:ident;
-    )*) => {
-        wire_messages! {
-            /// A question to the leader. The methods of the traits by use say what each one means.
-            pub enum Query as "query";
-            $(
-                $(#[$doc])*
-                $number $variant $(($($item: $item_type),*))? $({ $($(#[$field_doc])* $field: $field_type,)* })?;
-            )*
-        }
-
-        /// A constructor for each query, with the type of its result.
-        pub mod queries {
-            use super::*;
-
-            $(
-                $(#[$doc])*
-                pub fn $name(
-                    $($($item: $item_type,)*)? $($($field: $field_type,)*)?
-                ) -> TypedRequest<Query, results::$result> {
-                    TypedRequest::declared(Query::$variant $(($($item),*))? $({ $($field),* })?)
-                }
-            )*
-        }
-
-        impl Query {
-            /// Whether `result` is of the kind that answers this query.
-            pub fn is_answered_by(&self, result: &QueryResult) -> bool {
-                match self {
-                    $(Self::$variant { .. } => matches!(result, QueryResult::$result(_)),)*
-                }
-            }
-        }
-    };
-}
-
-queries! {
+crate::query_rows::declare_queries! {
     /// [`BrokerSessions::renew_session`](crate::BrokerSessions::renew_session). Changes only the
     /// leader's own list of sessions.
     1 RenewSession(author: BrokerAuthor) as renew_session -> Session;
