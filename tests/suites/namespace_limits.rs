@@ -219,7 +219,7 @@ async fn a_holder_pays_for_held_records_and_a_namespace_for_its_tables() -> Resu
     node.ask(&format!("apply --namespace blue -f {}", file.display())).await?;
     node.ask("pipeline pause audit --namespace blue").await?;
 
-    until_produce(red, |answer| answer.code == POLICY_VIOLATION).await?;
+    ensure!(produce(red, "orders").await?.code == 0);
     let holder = "the hold of transactional id pipeline.audit.engine keeps";
     cluster
         .until_shown("doctor", &["namespace blue exceeds", holder, "of topic red/orders"])

@@ -14,6 +14,7 @@ use ottla_client::topics::{
     TopicConfigValue, TopicPlacement, config_value, configs, describe_command,
 };
 use ottla_control_api::MirrorConfigs;
+use ottla_control_api::topic_configs::TopicWork;
 use serde::Serialize;
 
 use super::TopicArg;
@@ -149,9 +150,12 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
     let before = TopicPlacement::read(&mut client, name).await?.leaders.len() as i32;
     let present = configs(&mut client, name).await?;
     let alteration = TopicAlteration {
-        configs: altered(name, &present, wanted)?,
+        configs: altered(name, &present, wanted.clone())?,
         partition_count: PartitionGrowth { before, after: args.partitions.unwrap_or(before) },
     };
+    if !args.dry_run {
+        take_over(&mut client, name, &wanted, &alteration.configs).await;
+    }
     let link = config_value(&mut client, name, MirrorConfigs::LINK).await?;
     if let Some(link) = link.filter(|link| !link.is_empty() && !alteration.configs.is_empty()) {
         print_error(&format!(
@@ -161,6 +165,36 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
         ));
     }
     alteration.run(&mut client, "alter", name, args.dry_run, args.node.output).await
+}
+
+/// Sends the repeated config that turns a table or the growth of partitions on, because that makes the user its owner. A
+/// repeated value needs no right otherwise, so a refusal is only a warning.
+async fn take_over(
+    client: &mut ClusterClient,
+    topic: &str,
+    wanted: &BTreeMap<String, Option<String>>,
+    altered: &[AlteredConfig],
+) {
+    let set = wanted.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+    let set: BTreeMap<String, String> = set.collect();
+    for work in TopicWork::ALL {
+        let config = work.main_config();
+        let is_altered = altered.iter().any(|one| work.has_config(&one.name));
+        let Some(value) = set.get(config).filter(|_| !is_altered) else { continue };
+        if work == TopicWork::Table && !work.is_on(&set) {
+            continue;
+        }
+        let repeated = [(config, Some(value.as_str()))].into_iter();
+        print_error(&match set_topic_configs(client, topic, repeated, false).await {
+            Ok(()) => format!(
+                "note: repeating {config} makes you the owner, if you have {} on the topic",
+                work.needed_right()
+            ),
+            Err(failure) => {
+                format!("warning: repeating {config} has not made you the owner: {failure}")
+            }
+        });
+    }
 }
 
 /// Adds partitions to a topic.
