@@ -100,6 +100,9 @@ pub const PAYLOAD_CACHE_BYTES: usize = 16 << 20;
 /// The memory of an instance in the engine's maps, without its record.
 pub const INSTANCE_OVERHEAD_BYTES: usize = 300;
 
+/// The expected memory of an instance that a round starts, with its record.
+pub const NEW_INSTANCE_BYTES: usize = INSTANCE_OVERHEAD_BYTES + 100;
+
 /// The instances that an engine runs although the node's budget for jobs has no memory for them, so that none stands still.
 /// Those of the most pipelines that a cluster can have need about 20 MiB.
 pub const RUNNING_GUARANTEED: u64 = 100;

@@ -25,8 +25,8 @@ use crate::judge::{
     JudgeTime, MissingPayload, PipelineJudge, RecoveredInstances, ResultPlace, TargetPartition,
 };
 use crate::limits::{
-    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, REJECTED_RESULTS_MAX, ROUND_BYTES,
-    ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
+    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, NEW_INSTANCE_BYTES,
+    REJECTED_RESULTS_MAX, ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
 };
 use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
 use crate::stored::{
@@ -148,7 +148,7 @@ impl<'a> EngineSession<'a> {
                 round.reserve_unless_read(kept.record_bytes).await;
             }
             self.set_time();
-            self.decide(is_memory_short, &mut round).await?;
+            self.decide(&kept, &mut round).await?;
             round.settle(self.judge.round_bytes());
             if let Err(RoundFailure { error, rejected }) = Box::pin(self.commit()).await {
                 self.writer.abort().await;
@@ -170,13 +170,21 @@ impl<'a> EngineSession<'a> {
 
     /// Drops what the budget does not allow between two rounds, and states the rest.
     fn trim_kept(&mut self) -> KeptMemory {
-        let instance_bytes = self.judge.memory_bytes() - self.judge.payloads.bytes();
+        let instance_bytes = self.instance_bytes();
         let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
         let input_bytes = self.inputs.trim(spare);
         self.judge.payloads.trim(spare - input_bytes);
         let record_bytes = input_bytes + self.judge.payloads.bytes();
         self.memory.keep(instance_bytes + record_bytes);
-        KeptMemory { is_short: spare == 0, record_bytes }
+        KeptMemory { is_short: spare < NEW_INSTANCE_BYTES, record_bytes }
+    }
+
+    fn instance_bytes(&self) -> usize {
+        self.judge.memory_bytes() - self.judge.payloads.bytes()
+    }
+
+    fn running(&self) -> u64 {
+        self.judge.documents.progress.counts.running
     }
 
     /// The longest wait of the next fetch.
@@ -193,17 +201,18 @@ impl<'a> EngineSession<'a> {
     }
 
     /// The decisions of one round.
-    async fn decide(
-        &mut self,
-        is_memory_short: bool,
-        round: &mut RoundMemory,
-    ) -> PipelineResult<()> {
+    async fn decide(&mut self, kept: &KeptMemory, round: &mut RoundMemory) -> PipelineResult<()> {
+        // Other engines may have used the allowance up while this one has waited for its round.
+        let instance_bytes = self.instance_bytes();
+        let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
+        let running_before = self.running();
+        let running_max = running_before + (spare / NEW_INSTANCE_BYTES) as u64;
         let mut reads = 0;
         let mut decisions = 0;
         let allowance = self.access.service.produce_allowance(self.access.caller, ROUND_QUOTA_TIME);
         let bytes_max = allowance.map_or(ROUND_BYTES, |bytes| bytes.clamp(1, ROUND_BYTES));
         while decisions < ROUND_DECISIONS_MAX && self.judge.round_bytes() < bytes_max {
-            match self.decide_one(is_memory_short) {
+            match self.decide_one(self.running() >= running_max) {
                 Ok(false) => break,
                 Ok(true) => {
                     decisions += 1;
@@ -223,6 +232,9 @@ impl<'a> EngineSession<'a> {
                 }
             }
         }
+        // Before the commit, so that the rounds of other engines see the new instances.
+        let started = self.running().saturating_sub(running_before) as usize;
+        self.memory.keep(instance_bytes + started * NEW_INSTANCE_BYTES + kept.record_bytes);
         Ok(())
     }
 
