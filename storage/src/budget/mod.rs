@@ -60,7 +60,7 @@ use ottla_model::ClientKey;
 use ottla_telemetry::metrics::{Gauge, SecondsCounter};
 use ottla_wire::limits::FRAME_BYTES_MAX;
 use parking_lot::{Mutex, MutexGuard};
-use state::{Admission, BudgetLimits, BudgetState, Demand, QueueKey, Waiter};
+use state::{Admission, BudgetLimits, BudgetState, Demand, QueueKey, Waiter, is_behind};
 use thiserror::Error;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -237,10 +237,7 @@ impl Budget {
             let mut behind = Bound::Unbounded;
             while !is_blocked && let Some((key, demand)) = state.next_waiter(behind) {
                 behind = Bound::Excluded(key);
-                let is_behind = deferred_clients.contains(&demand.client)
-                    || (demand.frame.is_none()
-                        && deferred_clients.contains(&demand.client.tenant()));
-                let admission = match is_behind {
+                let admission = match is_behind(&deferred_clients, demand) {
                     true => Admission::Deferred,
                     false => state.admission(&self.0.limits, demand),
                 };

@@ -77,6 +77,12 @@ pub(super) enum Admission {
     Blocking,
 }
 
+/// Whether a demand stays behind an earlier one of its client or namespace, of which `deferred` has the keys.
+pub(super) fn is_behind(deferred: &BTreeSet<ClientKey>, demand: Demand) -> bool {
+    deferred.contains(&demand.client)
+        || (demand.frame.is_none() && deferred.contains(&demand.client.tenant()))
+}
+
 impl BudgetState {
     pub(super) fn admission(&self, limits: &BudgetLimits, demand: Demand) -> Admission {
         let Demand { bytes, frame, .. } = demand;
@@ -223,15 +229,17 @@ impl BudgetState {
             if demand.client == client || self.is_oldest(demand.frame) {
                 return true;
             }
-            if deferred_clients.contains(&demand.client) {
+            if is_behind(&deferred_clients, *demand) {
                 return false;
             }
-            if self.awaited_namespace(limits, *demand).is_some_and(|key| key == client.tenant()) {
+            let awaited = self.awaited_namespace(limits, *demand);
+            if awaited == Some(client.tenant()) {
                 return true;
             }
             let is_deferred = self.admission(limits, *demand) == Admission::Deferred;
             if is_deferred && demand.frame.is_none() {
                 deferred_clients.insert(demand.client);
+                deferred_clients.extend(awaited);
             }
             !is_deferred
         })
