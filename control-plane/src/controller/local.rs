@@ -124,18 +124,9 @@ impl ControlPlane for LocalControlPlane {
                 QueryResult::MergeOverview(self.term()?.merges.lock().await.overview(&state))
             }
             Query::PurgeProgress(start) => {
-                let state = self.current_state().await?;
-                QueryResult::PurgeProgress(PurgeProgress {
-                    time: state.time(),
-                    oldest_condemned: state.objects().condemned().get_min().map(|(at, _)| *at),
-                    archive_start: self.term()?.gate.renew_archive(start.min(state.applied())),
-                })
+                QueryResult::PurgeProgress(self.purge_progress(start).await?)
             }
-            Query::Quorum => {
-                // Only a leader knows how far the others are.
-                self.current_state().await?;
-                QueryResult::Quorum(quorum_status(&self.raft))
-            }
+            Query::Quorum => self.quorum().await?,
             query => self.answer_from_state(query).await?,
         })
     }
@@ -341,6 +332,21 @@ impl LocalControlPlane {
         assigned
             .map(QueryResult::MergeAssignment)
             .map_err(|error| CallError::Unavailable(error.to_string()))
+    }
+
+    /// Only a leader knows how far the others are.
+    async fn quorum(&self) -> Result<QueryResult, CallError> {
+        self.current_state().await?;
+        Ok(QueryResult::Quorum(quorum_status(&self.raft)))
+    }
+
+    async fn purge_progress(&self, start: AppliedIndex) -> Result<PurgeProgress, CallError> {
+        let state = self.current_state().await?;
+        Ok(PurgeProgress {
+            time: state.time(),
+            oldest_condemned: state.objects().condemned().get_min().map(|(at, _)| *at),
+            archive_start: self.term()?.gate.renew_archive(start.min(state.applied())),
+        })
     }
 
     async fn namespace_usage(&self) -> Result<NamespaceUsage, CallError> {

@@ -337,8 +337,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(documents::results());
     results.extend(mirrors::results());
     results.extend(namespace_limits::results());
-    results.push(QueryResult::TableLanes(5));
-    results.push(storage_charges());
+    results.extend([QueryResult::TableLanes(5), storage_charges()]);
     results.push(inline::result());
     results.push(locating::result());
     results
