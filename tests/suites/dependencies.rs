@@ -88,7 +88,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("test-kit", "model env format control-api state jobs telemetry"),
     (
         "route-kit",
-        "model env telemetry tls sasl rpc object-io storage service http-server test-kit",
+        "model env telemetry tls sasl rpc object-io authorizer storage service http-server test-kit",
     ),
     ("simulated-system", ""),
     ("fuzz", "model env format legacy-format wire tls sasl client control-api schemas"),

@@ -53,7 +53,6 @@ impl OperatorOptions {
                 interval: section.interval,
                 stall_time: section.stall_time,
                 ignored_groups: section.ignored_groups.0.clone(),
-                ignored_jobs: section.ignored_jobs.0.clone(),
                 transaction_time: section.transaction_time,
                 topics_max: section.topics_max as usize,
                 groups_max: section.groups_max as usize,

@@ -19,10 +19,8 @@ section! {
         /// job is reported after failing for this time.
         stall_time: Duration = "40s", range "1s" to "7d";
         /// Groups that are never reported as stalled, comma-separated. A final `*` matches any rest.
+        /// An entry `job:KIND/NAME` names a background job, which is then never stalled or behind.
         ignored_groups: NameList = "console-consumer-*";
-        /// Jobs that are never reported as stalled or behind, as `KIND/NAME`, comma-separated. A
-        /// final `*` matches any rest.
-        ignored_jobs: NameList = "";
         /// Age at which an open transaction is stuck. With Flink, set it above the checkpoint
         /// interval.
         transaction_time: Duration = "40s", range "1s" to "7d";

@@ -7,7 +7,7 @@ use ottla_format::owned::{OwnerHead, OwnerKeys};
 use ottla_model::{PartitionIndex, quoted};
 use ottla_monitor::health::Finding;
 use ottla_monitor::limits::FINDINGS_PER_ID_MAX;
-use ottla_monitor::observer::{FeatureSurvey, TopicOffsets, suggested_command};
+use ottla_monitor::observer::{FeatureSurvey, SurveyedEnds, suggested_command};
 
 /// A finding for each such input.
 pub(super) async fn findings(
@@ -48,7 +48,7 @@ async fn losses(
     Ok(lines)
 }
 
-fn first_gap(topic: TopicOffsets<'_>, hold: &RecordHold) -> Option<String> {
+fn first_gap(topic: SurveyedEnds<'_>, hold: &RecordHold) -> Option<String> {
     (0..).zip(topic.log_starts()).find_map(|(index, log_start)| {
         let held = hold.start(PartitionIndex(index)).0;
         let name = topic.name;

@@ -89,6 +89,9 @@ pub const CALLS_AT_ONCE: usize = 32;
 /// The least time between two checkpoints with another lag.
 pub const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time after which a measurement of the lag that has not ended makes the lag unknown.
+pub const MEASURE_TIME_MAX: Duration = Duration::from_secs(15);
+
 /// The interval of checkpoints without news. Each costs a write to the archive.
 pub const IDLE_HEALTH_INTERVAL: Duration = Duration::from_secs(600);
 

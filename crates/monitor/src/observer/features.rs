@@ -38,14 +38,14 @@ pub struct FeatureSurvey<'a> {
 
 /// The offsets of one topic at an observation.
 #[derive(Clone, Copy, Debug)]
-pub struct TopicOffsets<'a> {
+pub struct SurveyedEnds<'a> {
     /// The stored name of the topic.
     pub name: &'a str,
     bounds: &'a [[i64; 2]],
     stable_ends: &'a [i64],
 }
 
-impl TopicOffsets<'_> {
+impl SurveyedEnds<'_> {
     /// The log start of each partition.
     pub fn log_starts(self) -> impl Iterator<Item = i64> {
         self.bounds.iter().map(|[log_start, _]| *log_start)
@@ -67,10 +67,10 @@ impl TopicOffsets<'_> {
 
 impl<'a> FeatureSurvey<'a> {
     /// The offsets of a topic; `None` if it is deleted, or newer than the observation.
-    pub fn offsets(self, topic: TopicId) -> Option<TopicOffsets<'a>> {
+    pub fn offsets(self, topic: TopicId) -> Option<SurveyedEnds<'a>> {
         let name = self.topics.names.get(&topic)?;
         let topic = self.topics.by_name.get(name)?;
-        Some(TopicOffsets { name, bounds: &topic.bounds, stable_ends: &topic.stable_ends })
+        Some(SurveyedEnds { name, bounds: &topic.bounds, stable_ends: &topic.stable_ends })
     }
 
     /// The documents of each range.

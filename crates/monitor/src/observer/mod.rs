@@ -70,7 +70,7 @@ use crate::{BrokerReport, ClusterReporter};
 
 pub use self::checks::is_notable;
 pub use self::commands::command as suggested_command;
-pub use self::features::{FeatureSurvey, ObservedFeature, SeriesBasis, TopicOffsets};
+pub use self::features::{FeatureSurvey, ObservedFeature, SeriesBasis, SurveyedEnds};
 pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
 pub use self::jobs::{
     GuardedJob, InputEnd, JobActivity, JobCounts, JobFacts, JobFigures, JobGuard, JobLossFigures,
@@ -87,10 +87,8 @@ pub struct ObserverOptions {
     pub interval: Duration,
     /// The least time after which a group is stalled.
     pub stall_time: Duration,
-    /// Groups that never are; a final `*` matches any rest.
+    /// Groups that never are, and jobs as `job:KIND/NAME`; a final `*` matches any rest.
     pub ignored_groups: Vec<String>,
-    /// Jobs that are never stalled or behind, as `KIND/NAME`; a final `*` matches any rest.
-    pub ignored_jobs: Vec<String>,
     /// The age at which a transaction is stuck.
     pub transaction_time: Duration,
     /// Topics with series of their own.

@@ -17,7 +17,6 @@ pub(super) fn options() -> ObserverOptions {
         stall_time,
         transaction_time,
         ignored_groups,
-        ignored_jobs: Vec::new(),
         topics_max: 2_000,
         groups_max: 5_000,
         partitions_max: 5_000,

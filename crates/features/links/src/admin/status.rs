@@ -198,6 +198,10 @@ fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
     let error = entry.failure.as_deref().or(checkpoint.error()).map(str::to_owned);
     let is_measured =
         checkpoint.knows_lag() && found.status.lease.is_some() && entry.failure.is_none();
+    let is_stopped = |topic: &Arc<TopicInfo>| {
+        topic.settings.is_mirrored && topic.configs.contains_key(MirrorConfigs::STOPPED)
+    };
+    let is_measured = is_measured && !topics.iter().any(is_stopped);
     let health = checkpoint.health;
     let state = match entry.is_paused {
         true if mirrored_topics == 0 && !topics.is_empty() => LinkPhase::Switched,

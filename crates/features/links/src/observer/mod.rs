@@ -14,6 +14,7 @@ use ottla_control_api::{
     CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, MirrorConfigs, TypedCalls as _,
     queries,
 };
+use ottla_model::counted;
 use ottla_monitor::health::Finding;
 use ottla_monitor::observer::{
     FeatureSurvey, InputEnd, JobActivity, JobCounts, JobFacts, JobRules, ObservedFeature,
@@ -89,12 +90,18 @@ impl ObservedLink {
         match self.error() {
             _ if self.is_switched() => facts.activity = JobActivity::Stopped,
             Some(error) => facts.activity = JobActivity::failing(error),
+            None if facts.activity == JobActivity::Working && !self.stopped.is_empty() => {
+                let reason =
+                    format!("it has stopped copying {}", counted(self.stopped.len(), "topic"));
+                facts.activity = JobActivity::PartlyStopped(reason);
+            }
             None => {}
         }
         // A worker of 0.4.0 reports no position, so nothing shows whether it moves.
         facts.is_held_back = progress.is_none();
         let progress = progress.clone();
-        facts.input = self.knows_lag().then(|| InputEnd {
+        // Nothing measures the source of a stopped topic.
+        facts.input = (self.knows_lag() && self.stopped.is_empty()).then(|| InputEnd {
             end: progress.as_ref().and_then(|progress| progress.end).unwrap_or(health.lag_records),
             lag: health.lag_records,
             overtaken: 0,

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::delay;
-use ottla_model::{Offset, PartitionId};
-use tokio::time::Instant;
+use ottla_model::{Offset, PartitionId, TimestampMs};
+use tokio::time::{Instant, timeout};
 
 use super::{CopyPlan, LinkRun, pause_after};
 use crate::error::{LinkError, LinkResult};
-use crate::limits::{FOLLOW_INTERVAL, HEALTH_INTERVAL};
+use crate::limits::{FOLLOW_INTERVAL, HEALTH_INTERVAL, MEASURE_TIME_MAX};
 use crate::source::{EARLIEST, LATEST, SourceCluster};
 
 /// The distance between the mirrors of a plan and their source.
@@ -58,7 +58,17 @@ pub async fn measure<Never>(shared: &LinkRun) -> Never {
     loop {
         let began = Instant::now();
         let plan = Arc::clone(&plans.borrow());
-        match distances(shared, &mut source, &plan).await {
+        let mut measuring = Box::pin(distances(shared, &mut source, &plan));
+        let measured = match timeout(MEASURE_TIME_MAX, &mut measuring).await {
+            Ok(measured) => measured,
+            Err(_) => {
+                shared
+                    .board
+                    .forget_lag("cannot measure the lag: the source does not answer".to_owned());
+                measuring.await
+            }
+        };
+        match measured {
             Ok((distances, now)) => {
                 failing_since = None;
                 shared.board.set_lag(meter.add(&distances, began), plan.hash(), now);
@@ -78,7 +88,7 @@ async fn distances(
     shared: &LinkRun,
     source: &mut SourceCluster,
     plan: &CopyPlan,
-) -> LinkResult<(Vec<PartitionDistance>, ottla_model::TimestampMs)> {
+) -> LinkResult<(Vec<PartitionDistance>, TimestampMs)> {
     source.know(&plan.brokers);
     if let Some(topic) = source.first_denied(&plan.missing).await? {
         return Err(LinkError::of_source(format!("it denies DESCRIBE on topic {topic}")));

@@ -88,6 +88,9 @@ impl ObservedPipeline {
         let offsets = source.offsets.iter().map(|offset| offset.unsigned_abs());
         facts.position = Some(offsets.fold(0, u64::saturating_add));
         facts.input = survey.offsets(source.topic).map(|topic| topic.input_from(&source.offsets));
+        // The view is newer than the offsets, so it tells a deleted topic from a new one.
+        facts.is_input_deleted = facts.input.is_none()
+            && survey.view.topics.iter().all(|topic| topic.id != source.topic);
         facts.counts = JobCounts {
             series: state_topic.0 as u64,
             accepted: counts.completed,

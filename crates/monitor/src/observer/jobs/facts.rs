@@ -77,6 +77,8 @@ pub enum JobActivity {
         /// The beginning of the failure, if that is known.
         since_ms: Option<i64>,
     },
+    /// A part of it has stopped for good, for this reason. Its feature has a finding of its own for that.
+    PartlyStopped(String),
     /// It has no more input.
     Stopped,
 }
@@ -151,6 +153,8 @@ pub struct JobFacts {
     pub position: Option<u64>,
     /// `None` if the end of its input is unknown.
     pub input: Option<InputEnd>,
+    /// Whether its input was deleted as a whole, so that the job can no longer count what it has missed.
+    pub is_input_deleted: bool,
     /// The time of its last progress, if the job stores that.
     pub progress_ms: Option<i64>,
     /// The time for which it lets input wait by design.
@@ -175,6 +179,7 @@ impl JobFacts {
             unit: ProgressUnit::Records,
             position: None,
             input: None,
+            is_input_deleted: false,
             progress_ms: None,
             usual_delay: Duration::ZERO,
             is_held_back: false,

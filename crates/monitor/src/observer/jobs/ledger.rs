@@ -140,6 +140,13 @@ impl LossLedger {
         }
     }
 
+    /// Notes that the job's input was deleted, after an observation with this lag.
+    pub(super) fn add_deleted_input(&mut self, lag: u64, time_ms: i64) {
+        self.has_uncounted_loss = true;
+        self.last_loss = Some(format!("its input was deleted while its lag was about {lag}"));
+        self.last_loss_ms = Some(time_ms);
+    }
+
     /// Follows the count of rejected records. `earlier_accepted` is the job's count at the previous observation.
     pub(super) fn add_rejections(&mut self, counts: &JobCounts, earlier_accepted: Option<u64>) {
         let before = self.clone();

@@ -95,7 +95,13 @@ impl ObservedJobs {
             let earlier = basis.previous.by_key.get(&key);
             by_key.insert(key, TrackedJob::follow(facts, ledger, earlier, basis));
         }
-        for (key, ledger) in ledgers {
+        let gone = basis.previous.by_key.iter().filter(|(key, _)| !by_key.contains_key(*key));
+        let last_ledgers: BTreeMap<String, LossLedger> = gone
+            .filter_map(|(key, job)| {
+                Some((key.clone(), job.last_ledger(ledgers.get(key), basis.time_ms)?))
+            })
+            .collect();
+        for (key, ledger) in last_ledgers.iter().chain(ledgers) {
             if !by_key.contains_key(key)
                 && ledger.has_unacknowledged_loss()
                 && let Some(job) = TrackedJob::deleted(key, ledger, basis.time_ms)

@@ -31,6 +31,8 @@ pub(super) async fn unreported(
 /// The merge, the move and the sweep. The checks of storage report their backlogs, and a missing compactor.
 pub(super) async fn built_in(control: &dyn ControlPlane) -> Result<Vec<JobFacts>, CallError> {
     let mut facts = Vec::new();
+    // After a start, the merge and the sweep ask for their leases only when they are first due. The move asks at once.
+    let has_compactor = control.held_lease(JobId::MOVE).await?.is_some();
     for (job, kind, command) in [
         (JobId::MERGE, "merge", "ottla merge status"),
         (JobId::MOVE, "move", "ottla cluster health"),
@@ -40,6 +42,7 @@ pub(super) async fn built_in(control: &dyn ControlPlane) -> Result<Vec<JobFacts>
         let activity = match lease {
             _ if control.is_paused(job).await? => JobActivity::Paused,
             Some(_) => JobActivity::Working,
+            None if has_compactor => JobActivity::Working,
             None => JobActivity::Unassigned,
         };
         let rules = JobRules { unassigned_time: Duration::MAX, ..JobRules::new(kind) };

@@ -23,7 +23,7 @@ impl Leader {
     /// Returns the ids of the findings.
     fn observe(&mut self, facts: impl IntoIterator<Item = JobFacts>) -> Vec<String> {
         self.second += 10;
-        let options = ObserverOptions { ignored_jobs: self.ignored.clone(), ..options() };
+        let options = ObserverOptions { ignored_groups: self.ignored.clone(), ..options() };
         let basis = JobBasis {
             previous: &self.seen,
             namespaces: &self.namespaces,
@@ -90,8 +90,10 @@ fn a_job_is_stalled_or_behind_only_when_its_input_waits_for_too_long() {
     assert_eq!(findings(&|s| JobFacts { is_held_back: true, ..job(0, s) }), ["job_lagging"]);
     let restarting = |s: u64| if s.is_multiple_of(20) { unmeasured() } else { job(0, 1) };
     assert_eq!(findings(&restarting), ["job_stalled"]);
-    let mut leader = Leader { ignored: vec!["copy/ord*".to_owned()], ..Leader::default() };
+    let mut leader = Leader { ignored: vec!["job:copy/ord*".to_owned()], ..Leader::default() };
     assert_eq!(leader.after_ten_minutes(|_| job(0, 1)), NONE);
+    leader.ignored = vec!["*".to_owned()];
+    assert_eq!(leader.observe([job(0, 1)]), ["job_stalled", "job_lagging"], "it names only groups");
 }
 
 #[test]
@@ -159,6 +161,25 @@ fn records_that_are_deleted_behind_a_standing_job_are_lost_once() {
     leader.observe([overtaken()]);
     leader.observe([counting(0, 0, 10)]);
     assert_eq!(leader.figures().losses.lost, 10);
+}
+
+#[test]
+fn records_that_are_deleted_just_before_their_job_or_with_their_topic_are_lost() {
+    let input = Some(InputEnd { end: 10, lag: 0, overtaken: 10, waited: None });
+    let mut leader = Leader::default();
+    assert_eq!(leader.observe([JobFacts { input, ..job(0, 0) }]), NONE);
+    assert_eq!(leader.observe([]), ["job_lost_records"]);
+    assert_eq!(leader.observe([]), ["job_lost_records"]);
+    assert_eq!(leader.figures().losses.lost, 10);
+
+    let orphaned = || JobFacts { input: None, is_input_deleted: true, ..job(5, 5) };
+    for (end, expected) in [(5, &NONE[..]), (25, &["job_lost_records"])] {
+        let mut leader = Leader::default();
+        leader.observe([job(5, end)]);
+        assert_eq!(leader.observe([orphaned()]), expected);
+        leader.acknowledge();
+        assert_eq!(leader.observe([orphaned()]), NONE);
+    }
 }
 
 #[test]

@@ -105,10 +105,22 @@ impl TrackedJob {
         let lasting = facts.input.filter(|_| standing.is_some_and(|time| time >= JOB_STALL_GRACE));
         ledger.guard = facts.guard.clone();
         ledger.add_losses(&facts.counts, lasting.map_or(0, |input| input.overtaken), time_ms);
+        let last_lag = earlier.and_then(|earlier| earlier.facts.lag());
+        if let Some(lag) = last_lag.filter(|lag| *lag > 0 && facts.is_input_deleted) {
+            ledger.add_deleted_input(lag, time_ms);
+        }
         ledger.add_rejections(&facts.counts, earlier.and_then(|earlier| earlier.clocks.accepted));
         let mut job = Self { facts, ledger, state: JobState::Running, clocks, time_ms };
         job.state = job.judge(options);
         job
+    }
+
+    /// The ledger of this job if it has been deleted since, with the deleted offsets that it will now never pass.
+    pub fn last_ledger(&self, stored: Option<&LossLedger>, time_ms: i64) -> Option<LossLedger> {
+        let overtaken = self.facts.input.map(|input| input.overtaken).filter(|count| *count > 0)?;
+        let mut ledger = stored.unwrap_or(&self.ledger).clone();
+        ledger.add_losses(&self.facts.counts, overtaken, time_ms);
+        Some(ledger)
     }
 
     /// A job of which only the ledger is left.
@@ -127,7 +139,7 @@ impl TrackedJob {
         match self.facts.activity {
             JobActivity::Paused => JobState::Paused,
             JobActivity::Stopped => JobState::Stopped,
-            JobActivity::Failing { .. } => JobState::Failing,
+            JobActivity::Failing { .. } | JobActivity::PartlyStopped(_) => JobState::Failing,
             JobActivity::Unassigned => JobState::Unassigned,
             JobActivity::Working if self.stall(options).is_some() => JobState::Stalled,
             JobActivity::Working if self.ledger.is_rejecting() => JobState::Rejecting,
@@ -139,7 +151,9 @@ impl TrackedJob {
     /// The reason why the job does not work.
     pub fn error(&self) -> Option<&str> {
         match &self.facts.activity {
-            JobActivity::Failing { reason, .. } => Some(reason),
+            JobActivity::Failing { reason, .. } | JobActivity::PartlyStopped(reason) => {
+                Some(reason)
+            }
             JobActivity::Unassigned => Some(NO_NODE),
             _ => None,
         }
@@ -176,7 +190,10 @@ impl TrackedJob {
 
     fn is_ignored(&self, options: &ObserverOptions) -> bool {
         let name = format!("{}/{}", self.facts.rules.kind, self.facts.stored_name);
-        options.ignored_jobs.iter().any(|pattern| matches_name(pattern, &name))
+        let entries = options.ignored_groups.iter();
+        entries
+            .filter_map(|entry| entry.strip_prefix("job:"))
+            .any(|pattern| matches_name(pattern, &name))
     }
 }
 
