@@ -66,6 +66,10 @@ pub const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest wait of a request for its user's quotas. One that would wait longer is refused with 429.
 pub const QUOTA_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// The same for request time, whose pause is at most a second whatever the debt. Parallel requests would all wait that
+/// second, and then run.
+pub const REQUEST_QUOTA_WAIT_MAX: Duration = Duration::from_millis(900);
+
 /// A page of a cut ends with the topic that reaches this number of partitions. Each takes up to 40 bytes.
 pub const CUT_PAGE_PARTITIONS: usize = 50_000;
 

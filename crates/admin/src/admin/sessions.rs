@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
 use futures_util::future::BoxFuture;
-use ottla_model::Principal;
+use ottla_model::{NamespaceName, Principal};
 use ottla_sasl::{Authenticator, Login, LoginError, LoginStanding, OidcLogin, secret_bytes};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -67,8 +67,17 @@ impl ConsoleSessions {
         let has_too_many =
             sessions.values().filter(|other| is_own(other)).count() >= USER_SESSIONS_MAX;
         let is_full = sessions.len() >= SESSIONS_MAX;
-        let candidates =
-            sessions.iter().filter(|(_, other)| if has_too_many { is_own(other) } else { is_full });
+        // In a full table the namespace with the most sessions gives way, so none can end those of the others.
+        let namespace_of = |other: &ConsoleSession| NamespaceName::of_principal(&other.principal);
+        let mut counts: BTreeMap<NamespaceName, usize> = BTreeMap::new();
+        for other in sessions.values().filter(|_| is_full) {
+            *counts.entry(namespace_of(other)).or_default() += 1;
+        }
+        let largest = counts.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name);
+        let candidates = sessions.iter().filter(|(_, other)| match has_too_many {
+            true => is_own(other),
+            false => is_full && largest == Some(namespace_of(other)),
+        });
         if let Some((&oldest, _)) = candidates.min_by_key(|(_, session)| session.end) {
             sessions.remove(&oldest);
         }

@@ -62,7 +62,7 @@ use super::user::AdminUser;
 use super::{COMMAND_HEADER, Shared, handlers};
 use crate::limits::{
     BODY_BYTES_MAX, LOGIN_TURNS, LONG_OPERATION_TIME_MAX, OPEN_BODY_BYTES_MAX, OPERATION_TIME_MAX,
-    OPERATION_TURNS, QUOTA_WAIT_MAX,
+    OPERATION_TURNS, QUOTA_WAIT_MAX, REQUEST_QUOTA_WAIT_MAX,
 };
 
 pub use axum::http::StatusCode;
@@ -352,6 +352,9 @@ impl ApiCall {
             ApiRight::Records => QuotaUse::Read,
             ApiRight::Write => QuotaUse::Write,
             ApiRight::ByAcl | ApiRight::Search | ApiRight::Change => QuotaUse::Request,
+            _ if self.user.is_tenant() && self.operation.scope == OperationScope::Namespace => {
+                QuotaUse::Request
+            }
             _ => return operation.await,
         };
         // The operation reports a node without a broker.
@@ -359,11 +362,21 @@ impl ApiCall {
         match service.quota_pause(&caller, wanted) {
             pause if pause > QUOTA_WAIT_MAX => return Err(ApiError::throttled(pause)),
             pause if pause.is_zero() => {}
+            pause if service.quota_pause(&caller, QuotaUse::Request) > REQUEST_QUOTA_WAIT_MAX => {
+                return Err(ApiError::throttled(pause));
+            }
             pause => ottla_env::delay(pause).await,
         }
         let turns = &self.shared.turns;
         let turns = if self.operation.is_long() { &turns.scans } else { &turns.lists };
-        let _turn = turns.acquire(self.key()).await;
+        // Changes of several steps can wait for long, and must not delay searches.
+        let _turn = match self.operation.right {
+            ApiRight::Operate(_)
+            | ApiRight::Administer
+            | ApiRight::Cluster(_)
+            | ApiRight::Confidential(..) => None,
+            _ => Some(turns.acquire(self.key()).await),
+        };
         let output = service.timed(&caller, operation).await?;
         service.check_namespace(&caller)?;
         Ok(output)
