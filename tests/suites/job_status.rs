@@ -86,6 +86,11 @@ async fn a_link_shows_the_lag_that_it_cannot_fetch_and_the_records_that_it_has_m
     .await?;
     ensure!(job["losses"]["unacknowledgedLost"] == 5, "{job}");
     until_finding(&west, "job_lost_records", true).await?;
+
+    west.ask("link pause east").await?;
+    east.ask_as_client("topic delete orders --yes").await?;
+    west.ask("link resume east").await?;
+    until_job(&west, "link", |job| job["losses"]["hasUncountedLoss"] == true).await?;
     scratch.done();
     Ok(())
 }

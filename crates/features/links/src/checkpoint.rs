@@ -39,9 +39,24 @@ pub struct LinkProgress {
     pub gaps: Vec<SourceGap>,
     /// The hash of the plan in which every mirror last had the log start of its source.
     pub started_plan: u64,
+    /// The mirrors whose topic the source has deleted.
+    pub orphans: usize,
+    /// The time at which the source deleted a topic that may have had uncopied records, unless a gap is newer.
+    pub orphaned: Option<TimestampMs>,
 }
 
-wire_struct!(LinkProgress { series, position, moved, end, error, lost, gaps, started_plan });
+wire_struct!(LinkProgress {
+    series,
+    position,
+    moved,
+    end,
+    error,
+    lost,
+    gaps,
+    started_plan,
+    orphans,
+    orphaned
+});
 
 /// Offsets that the source has deleted before the link has fetched them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +77,15 @@ impl SourceGap {
 }
 
 impl LinkProgress {
+    /// The last loss in words.
+    pub fn last_loss(&self) -> Option<String> {
+        let orphaned =
+            "the source has deleted a topic while the link was behind, paused or cut off";
+        self.orphaned
+            .map(|_| orphaned.to_owned())
+            .or_else(|| self.gaps.first().map(SourceGap::line))
+    }
+
     /// Counts a gap. A worker finds a gap again if its predecessor has counted it, and has not copied past it.
     pub fn add_gap(&mut self, gap: SourceGap) {
         let of_partition = self.gaps.iter().filter(|known| known.place == gap.place);
@@ -71,6 +95,7 @@ impl LinkProgress {
             self.lost = self.lost.saturating_add(gap.until.0.abs_diff(from.0));
             self.gaps.insert(0, SourceGap { from, ..gap });
             self.gaps.truncate(GAPS_MAX);
+            self.orphaned = None;
         }
     }
 }
@@ -130,7 +155,7 @@ mod tests {
         let checkpoint = LinkCheckpoint { health: health.clone(), progress: Some(progress) };
         let bytes = checkpoint.encode();
         // These bytes never change.
-        assert_eq!(bytes, b"\x01\0\x05\0\0\0\x01\x09\0\0\x01\x07\0\x02\x01\x01p\x02\x06\0");
+        assert_eq!(bytes, b"\x01\0\x05\0\0\0\x01\x09\0\0\x01\x07\0\x02\x01\x01p\x02\x06\0\0\0");
         assert_eq!(LinkHealth::decode(&bytes), health);
         assert_eq!(LinkCheckpoint::decode(&bytes), checkpoint);
         assert_eq!(LinkCheckpoint::decode(&health.encode()).progress, None);

@@ -22,7 +22,7 @@ use ottla_monitor::observer::{
 };
 use ottla_telemetry::Metrics;
 
-use crate::checkpoint::{LinkCheckpoint, SourceGap};
+use crate::checkpoint::LinkCheckpoint;
 use crate::limits::{LINK_UNASSIGNED_MAX, PARTITION_BYTES};
 use crate::reports::EXPIRED;
 use crate::settings::StoredLink;
@@ -113,7 +113,8 @@ impl ObservedLink {
             facts.counts = JobCounts {
                 series: progress.series,
                 lost: progress.lost,
-                last_loss: progress.gaps.first().map(SourceGap::line),
+                last_loss: progress.last_loss(),
+                last_loss_ms: progress.orphaned.map(|time| time.0),
                 ..JobCounts::default()
             };
         }

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::LinkRun;
 use super::lag::LagMeasure;
+use super::{CopyPlan, LinkRun};
 use crate::checkpoint::{LinkCheckpoint, LinkProgress, SourceGap};
 use crate::extras::ExtraKind;
 use crate::limits::{HEALTH_INTERVAL, IDLE_HEALTH_INTERVAL, PROBLEM_BYTES_MAX, PROBLEMS_MAX};
@@ -76,8 +76,7 @@ impl HealthBoard {
             contact.err().map(|new| health.source_error.take().unwrap_or(shortened(new)));
     }
 
-    /// `plan` is the hash of the measured plan.
-    pub fn set_lag(&self, measure: LagMeasure, plan: u64, now: TimestampMs) {
+    pub fn set_lag(&self, measure: LagMeasure, plan: &CopyPlan, now: TimestampMs) {
         let notes = &mut *self.notes.lock();
         let progress = &mut notes.progress;
         let has_moved = progress.position != measure.position;
@@ -91,11 +90,16 @@ impl HealthBoard {
             notes.inherited_wait.map(|(wait, since)| wait.saturating_add(since.elapsed()));
         notes.health.lag_records = measure.records;
         notes.health.lag_ms = measure.waited.max(inherited.unwrap_or_default()).as_millis() as u64;
+        let was_blind = progress.end.is_none() && progress.started_plan != 0;
+        if plan.missing.len() > progress.orphans && (was_blind || measure.has_dropped_backlog) {
+            progress.orphaned = Some(now);
+        }
+        progress.orphans = plan.missing.len();
         progress.position = measure.position;
         progress.end = Some(measure.end);
         progress.error = None;
         if !measure.has_unstarted_mirror {
-            progress.started_plan = plan;
+            progress.started_plan = plan.hash();
         }
     }
 

@@ -26,6 +26,8 @@ pub struct LagMeasure {
     pub waited: Duration,
     /// Whether an empty mirror has yet to continue at the log start of its source.
     pub has_unstarted_mirror: bool,
+    /// Whether a partition that had a lag at the last measurement has left the plan.
+    pub has_dropped_backlog: bool,
 }
 
 /// One partition on both sides.
@@ -71,7 +73,7 @@ pub async fn measure<Never>(shared: &LinkRun) -> Never {
         match measured {
             Ok((distances, now)) => {
                 failing_since = None;
-                shared.board.set_lag(meter.add(&distances, began), plan.hash(), now);
+                shared.board.set_lag(meter.add(&distances, began), &plan, now);
             }
             // A leader of the source moves within seconds.
             Err(error) if failing_since.get_or_insert(began).elapsed() >= HEALTH_INTERVAL => {
@@ -110,7 +112,7 @@ async fn distances(
 impl LagMeter {
     fn add(&mut self, distances: &[PartitionDistance], now: Instant) -> LagMeasure {
         let count = |offset: i64| offset.max(0).unsigned_abs();
-        let earlier = std::mem::take(&mut self.awaited);
+        let mut earlier = std::mem::take(&mut self.awaited);
         let mut measure = LagMeasure::default();
         for &PartitionDistance { id, start, end, copied } in distances {
             let records = count(end.0.saturating_sub(start.max(copied).0));
@@ -118,13 +120,14 @@ impl LagMeter {
             measure.end = measure.end.saturating_add(count(end.max(copied).0));
             measure.records = measure.records.saturating_add(records);
             measure.has_unstarted_mirror |= copied == Offset::ZERO && start > Offset::ZERO;
+            let pending = earlier.remove(&id).filter(|awaited| copied < awaited.end);
             if records > 0 {
-                let pending = earlier.get(&id).copied().filter(|awaited| copied < awaited.end);
                 let awaited = pending.unwrap_or(AwaitedOffset { end, since: now });
                 measure.waited = measure.waited.max(now - awaited.since);
                 self.awaited.insert(id, awaited);
             }
         }
+        measure.has_dropped_backlog = !earlier.is_empty();
         measure
     }
 }
