@@ -81,6 +81,7 @@ impl ForeignNames {
                 "stages": [{"name": "only"}],
             }),
             "instance" => "0-0".into(),
+            "kind" => "pipeline".into(),
             "name" | "pipeline" | "source" => format!("{prefix}{name}").into(),
             "id" => self.topic_id.clone()?.into(),
             "search" => "hush".into(),
