@@ -181,8 +181,10 @@ async fn trimmed_records_are_an_error_after_a_true_beginning_of_the_step() -> Re
     let input = factory.input(NAME, config().skip_deleted()).await?;
     ensure!(numbers(&next_step(&input).await?) == [6]);
     send(&ottla, of_partition_1(7..10).collect()).await?;
-    let job = until_job(&server, "step-input", |job| job["progress"]["lag"] == 3).await?;
-    ensure!(job["losses"]["unacknowledgedLost"] == 2, "{job}");
+    let has_lag_and_loss = |job: &serde_json::Value| {
+        job["progress"]["lag"] == 3 && job["losses"]["unacknowledgedLost"] == 2
+    };
+    until_job(&server, "step-input", has_lag_and_loss).await?;
     scratch.done();
     Ok(())
 }
