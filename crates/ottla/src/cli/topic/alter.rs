@@ -124,6 +124,9 @@ struct PartitionGrowth {
 struct TopicAlteration {
     configs: Vec<AlteredConfig>,
     partition_count: PartitionGrowth,
+    /// Whether a repeated config was sent, which can change the owner of a table or of a growth policy.
+    #[serde(skip)]
+    has_asked_to_own: bool,
 }
 
 /// Changes a topic's configs, and its number of partitions.
@@ -149,12 +152,14 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
     let mut client = connect(&address, args.dry_run).await?;
     let before = TopicPlacement::read(&mut client, name).await?.leaders.len() as i32;
     let present = configs(&mut client, name).await?;
-    let alteration = TopicAlteration {
+    let mut alteration = TopicAlteration {
+        has_asked_to_own: false,
         configs: altered(name, &present, wanted.clone())?,
         partition_count: PartitionGrowth { before, after: args.partitions.unwrap_or(before) },
     };
     if !args.dry_run {
-        take_over(&mut client, name, &wanted, &alteration.configs).await;
+        alteration.has_asked_to_own =
+            take_over(&mut client, name, &wanted, &alteration.configs).await;
     }
     let link = config_value(&mut client, name, MirrorConfigs::LINK).await?;
     if let Some(link) = link.filter(|link| !link.is_empty() && !alteration.configs.is_empty()) {
@@ -168,13 +173,14 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
 }
 
 /// Sends the repeated config that turns a table or the growth of partitions on, because that makes the user its owner. A
-/// repeated value needs no right otherwise, so a refusal is only a warning.
+/// repeated value needs no right otherwise, so a refusal is only a warning. Returns whether the cluster has accepted one.
 async fn take_over(
     client: &mut ClusterClient,
     topic: &str,
     wanted: &BTreeMap<String, Option<String>>,
     altered: &[AlteredConfig],
-) {
+) -> bool {
+    let mut is_accepted = false;
     let set = wanted.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
     let set: BTreeMap<String, String> = set.collect();
     for work in TopicWork::ALL {
@@ -185,7 +191,9 @@ async fn take_over(
             continue;
         }
         let repeated = [(config, Some(value.as_str()))].into_iter();
-        print_error(&match set_topic_configs(client, topic, repeated, false).await {
+        let outcome = set_topic_configs(client, topic, repeated, false).await;
+        is_accepted |= outcome.is_ok();
+        print_error(&match outcome {
             Ok(()) => format!(
                 "note: repeating {config} makes you the owner, if you have {} on the topic",
                 work.needed_right()
@@ -195,6 +203,7 @@ async fn take_over(
             }
         });
     }
+    is_accepted
 }
 
 /// Adds partitions to a topic.
@@ -209,7 +218,8 @@ pub async fn add_partitions(args: &AddPartitionsArgs) -> Result<(), Failure> {
     let before = TopicPlacement::read(&mut client, name).await?.leaders.len() as i32;
     let after = args.total.unwrap_or(before.saturating_add(args.num.unwrap_or(0)));
     let partition_count = PartitionGrowth { before, after };
-    let alteration = TopicAlteration { configs: Vec::new(), partition_count };
+    let alteration =
+        TopicAlteration { configs: Vec::new(), partition_count, has_asked_to_own: false };
     alteration.run(&mut client, "add-partitions", name, args.dry_run, args.node.output).await
 }
 
@@ -284,7 +294,10 @@ impl TopicAlteration {
             (false, "alter") => format!("topic {name} already has these values"),
             (false, _) => format!("{present} already"),
         };
-        let message = format!("{finding}; nothing was changed");
+        let message = match self.has_asked_to_own {
+            true => finding,
+            false => format!("{finding}; nothing was changed"),
+        };
         let change = match (dry_run, is_change) {
             (true, _) => ChangeReport::dry_run(action, name, message),
             (false, false) => ChangeReport::unchanged(action, name, message),
