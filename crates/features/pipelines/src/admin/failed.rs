@@ -8,7 +8,7 @@ use super::instances::{InstanceFilter, InstanceScan, find_slot, invalid_cursor, 
 use super::{Pipelines, give_up, take_over, topics};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::RoundWrites;
-use crate::limits::{HANDLED_INSTANCES_MAX, QUEUED_MAX};
+use crate::limits::{HANDLED_INSTANCES_MAX, QUEUED_MAX, TAKEOVER_ATTEMPTS_MAX};
 use crate::log::{PipelineAccess, PipelineWriter};
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{
@@ -71,14 +71,24 @@ async fn handle(
     }
     drop(preview);
     topics::require(access, AclOperation::Write, ResourceType::Topic, &access.names.state_topic())?;
-    let (mut writer, documents) = take_over(access).await?;
-    let handled = match plan(access, documents, selection, action).await {
-        Ok(plan) => Box::pin(commit(access, &mut writer, plan)).await,
-        Err(error) => Err(error),
-    };
-    match handled {
-        Ok(handled) => Ok(handled),
-        Err(error) => Err(give_up(writer, error).await),
+    let mut attempts = 1;
+    loop {
+        let (mut writer, documents) = take_over(access).await?;
+        let handled = match plan(access, documents, selection, action).await {
+            Ok(plan) => Box::pin(commit(access, &mut writer, plan)).await,
+            Err(error) => Err(error),
+        };
+        let error = match handled {
+            Ok(handled) => return Ok(handled),
+            Err(error) => error,
+        };
+        // An engine that starts can fence this producer before it sees the administrator's mark.
+        let may_repeat = error.is_fenced() && attempts < TAKEOVER_ATTEMPTS_MAX;
+        let error = give_up(writer, error).await;
+        if !may_repeat {
+            return Err(error);
+        }
+        attempts += 1;
     }
 }
 
