@@ -62,7 +62,8 @@ impl ErrorReporter {
         let mut noted: Vec<ClientErrorKey> = Vec::new();
         let mut left = limits::REPORTED_PARTS_MAX;
         response.for_each_error(&mut |error| {
-            let Some(persistence) = persistence_of(error.code).filter(|_| left > 0) else { return };
+            let persistence = persistence_of(api.key, error.code).filter(|_| left > 0);
+            let Some(persistence) = persistence else { return };
             left -= 1;
             let key = ClientErrorKey {
                 client: self.sender.client.clone(),
@@ -105,8 +106,10 @@ pub(super) fn is_refusal(code: i16) -> bool {
 }
 
 /// `None` for a success, for a step of a protocol, and for a login's errors, which the end of its connection reports.
-fn persistence_of(code: i16) -> Option<ErrorPersistence> {
+fn persistence_of(api: ApiKey, code: i16) -> Option<ErrorPersistence> {
     match Kafka::try_from_code(code)? {
+        // Tools such as `ottla export` learn from this answer that the cluster has no authorization.
+        Kafka::SecurityDisabled if api == ApiKey::DescribeAcls => None,
         Kafka::MemberIdRequired
         | Kafka::RebalanceInProgress
         | Kafka::TopicAlreadyExists
@@ -170,6 +173,13 @@ fn first_string(mut body: &[u8], is_flexible: bool) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_authorization_only_a_change_of_acls_is_an_error() {
+        let code = Kafka::SecurityDisabled.code();
+        assert_eq!(persistence_of(ApiKey::DescribeAcls, code), None);
+        assert_eq!(persistence_of(ApiKey::CreateAcls, code), Some(ErrorPersistence::Refusal));
+    }
 
     #[test]
     fn the_first_string_is_read_in_both_encodings() {
