@@ -23,7 +23,7 @@ fn decoded_room(memory: usize) -> usize {
     with_all_writes.max(memory.saturating_sub(WRITTEN_COPIES * ROUND_BYTES))
 }
 
-/// See the module.
+/// The part of the budget for jobs that an engine holds for its current fetch.
 pub(super) struct ReadMemory {
     pub reservation: JobReservation,
     /// The decoded size of the first batch of the last fetch, which is the guess for the next batch.

@@ -18,7 +18,7 @@ use super::account::QuotaLimit;
 /// The name of the wait for a namespace's `request.percent`, in metrics and findings.
 const NAMESPACE_LABEL: &str = "namespace_request_percent";
 
-/// See the module.
+/// The two limits on a caller's request time: the caller's own, and that of the caller's namespace.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RequestLimits {
     /// The caller's `request_percentage`.
