@@ -89,7 +89,10 @@ impl JobHost {
                         let start = || self.supervised(job, kind.clone(), Some(Arc::clone(table)));
                         running.entry(job).or_insert_with(start);
                     }
-                    let places = running.iter().map(|(job, one)| (*job, &one.slot.place)).collect();
+                    let places = running
+                        .iter()
+                        .map(|(job, supervised)| (*job, &supervised.slot.place))
+                        .collect();
                     let own = self.author.borrow().broker;
                     spreader.follow(own, &listed, &hosts, &places);
                     create_needed(&**table, kinds, &listed).await;
@@ -109,7 +112,7 @@ impl JobHost {
         running: &BTreeMap<JobId, SupervisedJob>,
     ) -> JobHosts {
         let Some(author) = self.holder() else { return JobHosts::default() };
-        let declined = running.iter().filter(|(_, one)| one.slot.place.is_declined());
+        let declined = running.iter().filter(|(_, supervised)| supervised.slot.place.is_declined());
         let report = JobHostReport {
             author,
             kinds: kinds.iter().map(|kind| kind.name().into()).collect(),

@@ -104,7 +104,9 @@ impl NamespaceAccounting {
             usage.entry(name).or_default().used.insert(NamespaceMeasure::Connections, used);
         }
         let of_state = NamespaceMeasure::StoredBytes..=NamespaceMeasure::Aliases;
-        for measure in NamespaceMeasure::ALL.into_iter().filter(|one| of_state.contains(one)) {
+        for measure in
+            NamespaceMeasure::ALL.into_iter().filter(|measure| of_state.contains(measure))
+        {
             for (name, held) in self.bounds.held_since(measure, now).await?.iter() {
                 let of_namespace = usage.entry(name.as_str().into()).or_default();
                 of_namespace.used.insert(measure, held.as_use_of(measure));

@@ -76,7 +76,8 @@ impl TablePositions {
     /// The first positions in a topic. They have `missed`, and the offsets that the topic has deleted since its table was
     /// turned on.
     pub fn first(topic: &TopicInfo, partitions: &[PartitionCleanup], missed: u64) -> Self {
-        let offsets: Vec<Offset> = partitions.iter().map(|one| one.bounds.log_start).collect();
+        let offsets: Vec<Offset> =
+            partitions.iter().map(|partition| partition.bounds.log_start).collect();
         let start = TableStart::of(&topic.configs);
         let deleted = sum(offsets.iter().copied());
         let since = start.map_or(0, |start| deleted.saturating_sub(start.deleted));
@@ -95,9 +96,10 @@ impl TablePositions {
     /// Accepts the present progress of key compaction as older than the table, unless the table has such a note.
     pub fn note_compaction(&mut self, partitions: &[PartitionCleanup]) {
         self.compacted_before.get_or_insert_with(|| {
-            let passed = |one: &PartitionCleanup| {
-                one.clean_until
-                    .filter(|until| *until > one.bounds.log_start)
+            let passed = |partition: &PartitionCleanup| {
+                partition
+                    .clean_until
+                    .filter(|until| *until > partition.bounds.log_start)
                     .unwrap_or(Offset::ZERO)
             };
             let mut ends: Vec<Offset> = partitions.iter().map(passed).collect();

@@ -137,7 +137,7 @@ impl QueueState {
             own.ended_at = now;
         }
         self.namespaces
-            .retain(|_, one| !one.turns.is_empty() || now - one.ended_at < USED_TIME_HALF_LIFE * 5);
+            .retain(|_, own| !own.turns.is_empty() || now - own.ended_at < USED_TIME_HALF_LIFE * 5);
     }
 
     /// Starts waiting turns while slots are free. Returns whether it has started any.
@@ -153,17 +153,17 @@ impl QueueState {
 
     fn next_turn(&self, now: Instant) -> Option<(NamespaceName, u64)> {
         let all = || self.namespaces.values();
-        let on_time: usize = all().map(|one| one.on_time(now)).sum();
-        let running: usize = all().map(|one| one.running().count()).sum();
+        let on_time: usize = all().map(|own| own.on_time(now)).sum();
+        let running: usize = all().map(|own| own.running().count()).sum();
         if on_time >= TURNS_AT_ONCE || running >= TURNS_AT_ONCE + OVERDUE_TURNS_MAX {
             return None;
         }
-        let is_shared = all().filter(|one| one.is_active(now)).count() > 1;
+        let is_shared = all().filter(|own| own.is_active(now)).count() > 1;
         let share = if is_shared { TURNS_AT_ONCE - 1 } else { TURNS_AT_ONCE };
-        let candidates = self.namespaces.iter().filter_map(|(name, one)| {
-            let (ticket, _) = one.turns.iter().find(|(_, since)| since.is_none())?;
-            let has_room = one.on_time(now) < share && one.running().count() < TURNS_AT_ONCE;
-            has_room.then(|| (one.used(now), *ticket, name))
+        let candidates = self.namespaces.iter().filter_map(|(name, own)| {
+            let (ticket, _) = own.turns.iter().find(|(_, since)| since.is_none())?;
+            let has_room = own.on_time(now) < share && own.running().count() < TURNS_AT_ONCE;
+            has_room.then(|| (own.used(now), *ticket, name))
         });
         candidates.min().map(|(_, ticket, name)| (name.clone(), ticket))
     }
@@ -202,7 +202,7 @@ mod tests {
 
         fn running(&self) -> Vec<&str> {
             let all = self.state.namespaces.iter();
-            all.flat_map(|(name, one)| one.running().map(|_| name.as_str())).collect()
+            all.flat_map(|(name, own)| own.running().map(|_| name.as_str())).collect()
         }
     }
 

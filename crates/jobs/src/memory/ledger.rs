@@ -194,7 +194,8 @@ impl MemoryLedger {
     fn next_grant(&mut self) -> Option<(JobTenant, usize)> {
         if let Some(Overdraft { account, .. }) = &self.overdraft
             && let Some(used) = self.tenants.get(&account.tenant)
-            && let Some(position) = used.queue.iter().position(|one| one.account == account.id)
+            && let Some(position) =
+                used.queue.iter().position(|request| request.account == account.id)
         {
             return Some((account.tenant.clone(), position));
         }

@@ -390,7 +390,8 @@ impl Observer {
 /// The first items of a list. Each comes with its key, and the number of topics in it.
 fn page<'a, T: Serialize>(items: impl Iterator<Item = (&'a String, T, usize)>) -> InspectionReply {
     const ITEM_BYTES: usize = 200;
-    let (mut page, mut bytes): (ObservedPage<T>, usize) = ((Vec::new(), None), 0);
+    let mut page: ObservedPage<T> = (Vec::new(), None);
+    let mut bytes = 0;
     for (key, item, topics) in items {
         if bytes >= PAGE_BYTES {
             page.1 = Some(key.clone());

@@ -25,8 +25,9 @@ const UNLIMITED: u64 = u64::MAX;
 /// Checks that the ledger has every byte of a state's size but those of the cluster's own tables.
 pub(super) fn check_ledger(state: &State) {
     let ledger = state.memory_ledger();
-    let all =
-        |charged: &ChargedMemory| MemoryUse::ALL.map(|one| charged.of(one)).iter().sum::<u64>();
+    let all = |charged: &ChargedMemory| {
+        MemoryUse::ALL.map(|purpose| charged.of(purpose)).iter().sum::<u64>()
+    };
     let charged: u64 = ledger.namespaces().map(|(_, charged)| all(charged)).sum();
     let size = state.size();
     let of_cluster = size.objects * size_of::<(u8, ObjectEntry)>() as u64
@@ -143,7 +144,8 @@ fn a_command_adds_the_memory_that_was_predicted_for_it() {
         let command = commit(fixture, "~ottla~red~g", partitions, bytes);
         assert_eq!(grow(fixture, command), class);
     }
-    let (author, kind) = (fixture.author, GroupKind::Classic);
+    let author = fixture.author;
+    let kind = GroupKind::Classic;
     for (group, class) in
         [("~ottla~red~g", GrowthClass::Running), ("~ottla~red~h", GrowthClass::New)]
     {

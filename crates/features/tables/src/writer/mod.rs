@@ -280,7 +280,7 @@ impl TableWriter {
         schedule.appends_from = Instant::now() + pause;
         if let Some(problems) = problems {
             record.status.problems =
-                problems.iter().take(PROBLEMS_MAX).map(|one| shortened(one)).collect();
+                problems.iter().take(PROBLEMS_MAX).map(|problem| shortened(problem)).collect();
         }
     }
 

@@ -185,7 +185,7 @@ async fn take_over(
     let set: BTreeMap<String, String> = set.collect();
     for work in TopicWork::ALL {
         let config = work.main_config();
-        let is_altered = altered.iter().any(|one| work.has_config(&one.name));
+        let is_altered = altered.iter().any(|config| work.has_config(&config.name));
         let Some(value) = set.get(config).filter(|_| !is_altered) else { continue };
         if work == TopicWork::Table && !work.is_on(&set) {
             continue;

@@ -116,7 +116,9 @@ impl Service {
         while rest.peek().is_some() {
             let coordinators = groups.coordinators();
             let is_own = |id: &GroupId| {
-                coordinators.of(id).is_ok_and(|one| one.author.broker == groups.own())
+                coordinators
+                    .of(id)
+                    .is_ok_and(|coordinator| coordinator.author.broker == groups.own())
             };
             own.extend(rest.by_ref().take(LETTER_GROUPS_PER_QUERY).filter(is_own));
             tokio::task::yield_now().await;
