@@ -10,19 +10,21 @@ use serde_json::{Value, json};
 
 use super::{link, two_clusters, until_copied, until_status};
 
-/// Two clusters that authorize their clients, each with a registry.
+/// A node that authorizes its clients, and has a registry.
+fn secured_node(scratch: &Scratch, name: &str) -> Result<Ottla> {
+    let node = Ottla::new(scratch, name)?.with_http()?;
+    Ok(node
+        .with_acls()
+        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
+        .env("OTTLA__SECURITY__LINK_SECRET", "a-secret-of-links-that-is-long-enough")
+        .env("OTTLA_USER", ADMIN)
+        .env("OTTLA_PASSWORD", PASSWORD))
+}
+
+/// Two clusters of one such node.
 async fn secured_clusters(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
-    let node = |name| -> Result<Ottla> {
-        let node = Ottla::new(scratch, name)?.with_http()?;
-        Ok(node
-            .with_acls()
-            .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
-            .env("OTTLA__SECURITY__LINK_SECRET", "a-secret-of-links-that-is-long-enough")
-            .env("OTTLA_USER", ADMIN)
-            .env("OTTLA_PASSWORD", PASSWORD))
-    };
-    let mut east = node("east")?;
-    let mut west = node("west")?;
+    let mut east = secured_node(scratch, "east")?;
+    let mut west = secured_node(scratch, "west")?;
     tokio::try_join!(east.start(), west.start())?;
     Ok((east, west))
 }
@@ -240,6 +242,40 @@ async fn a_stopped_topic_and_a_deleted_link_are_findings() -> Result<()> {
     link(&west, "delete east --yes").await?;
     until_text(findings, &["link_deleted"], &["link_topic_stopped"]).await?;
     until_text(metrics, &[], &["link=\"east\""]).await?;
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_link_from_below_level_16_copies_quotas_without_its_owners_right() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
+    let scratch = Scratch::new("links-owner")?;
+    let mut east = secured_node(&scratch, "east")?;
+    let mut west = secured_node(&scratch, "west")?.env(LEVEL_MAX, "15");
+    tokio::try_join!(east.start(), west.start())?;
+    let password = scratch.path().join("password");
+    std::fs::write(&password, PASSWORD)?;
+    let user = format!("user create mover --new-password-file {}", password.display());
+    run_all(&west, &[&user, "acl create --allow-principal mover --operation alter --cluster"])
+        .await?;
+    west.set_env("OTTLA_USER", "mover");
+    let create = format!("create east --source {} --quotas", east.bootstrap());
+    link(&west, &create).await?;
+
+    west.stop().await?;
+    west.remove_env(LEVEL_MAX);
+    west.set_env("OTTLA__CONTROLLER__RAISE_FEATURE_LEVEL_TO", "16");
+    run_all(&east, &["quota set --name user=quinn producer_byte_rate=1111"]).await?;
+    west.start().await?;
+    west.until_logged(&["the cluster has a new feature level"]).await?;
+    until_text(async || rights(&west).await, &["1111"], &[]).await?;
+    assert_eq!(link(&west, &create).await?["is_changed"], false);
+
+    link(&west, &format!("{create} --replace --rate 1GiB")).await?;
+    let is_refused = |status: &Value| status["problems"].to_string().contains("mover lacks");
+    until_status(&west, "east", is_refused).await?;
     drop((east, west));
     scratch.done();
     Ok(())

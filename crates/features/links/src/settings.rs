@@ -67,6 +67,10 @@ pub(crate) struct StoredLink {
     /// The id of the source's cluster.
     pub cluster: String,
     client: StoredClient,
+    /// Whether schemas and quotas follow with the owner's own rights. A link from below level 16 needs only ALTER on the
+    /// cluster for them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_owner_rights: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +91,8 @@ pub(crate) struct CheckedLink {
     pub context: Arc<ClientContext>,
     pub topics: NameSelection,
     pub groups: NameSelection,
+    /// See [`StoredLink::uses_owner_rights`].
+    pub uses_owner_rights: bool,
 }
 
 /// The names that match one set of expressions, and not another.
@@ -142,6 +148,7 @@ impl LinkDefinition {
             context: ClientContext::new(security, Deadline::default(), |_| ()),
             topics: NameSelection::new(&settings.topics, &settings.exclude_topics)?,
             groups: NameSelection::new(&settings.groups, &settings.exclude_groups)?,
+            uses_owner_rights: true,
         })
     }
 
@@ -155,7 +162,12 @@ impl LinkDefinition {
             }
             false => StoredClient::Plain(self.client.clone()),
         };
-        Ok(StoredLink { settings: self.settings.clone(), cluster: cluster.to_owned(), client })
+        Ok(StoredLink {
+            settings: self.settings.clone(),
+            cluster: cluster.to_owned(),
+            client,
+            uses_owner_rights: true,
+        })
     }
 }
 
@@ -202,6 +214,12 @@ impl StoredLink {
         })
     }
 
+    /// Whether both have the same source, settings and credentials.
+    pub fn has_definition_of(&self, other: &Self) -> bool {
+        (&self.settings, &self.cluster, &self.client)
+            == (&other.settings, &other.cluster, &other.client)
+    }
+
     pub fn open(&self, name: &str, secret: &LinkSecret) -> LinkResult<CheckedLink> {
         let client = match &self.client {
             StoredClient::Plain(client) => client.clone(),
@@ -213,7 +231,11 @@ impl StoredLink {
         };
         let definition =
             LinkDefinition { name: name.to_owned(), settings: self.settings.clone(), client };
-        Ok(CheckedLink { cluster: Some(self.cluster.clone()), ..definition.check()? })
+        Ok(CheckedLink {
+            cluster: Some(self.cluster.clone()),
+            uses_owner_rights: self.uses_owner_rights,
+            ..definition.check()?
+        })
     }
 }
 

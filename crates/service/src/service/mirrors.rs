@@ -19,7 +19,7 @@ use ottla_format::command::{
     AppendCopies, ChangeTopicConfigs, CreatePartitions, CreateTopic, Fenced, MirrorChange,
     MirrorRefusal,
 };
-use ottla_format::feature_level::MIRRORS_FROM;
+use ottla_format::feature_level::{FeatureLevel, MIRRORS_FROM};
 use ottla_model::{
     AclOperation, JobId, LEADER_EPOCH, LeaderEpoch, NamespaceName, Offset, PartitionId,
     ResourceType, TopicId, TopicName,
@@ -111,8 +111,13 @@ impl MirrorService {
     /// Fails below the feature level of mirrors.
     pub async fn check_level(&self) -> Result<(), ServiceError> {
         let text = "links need a higher feature level: run `ottla cluster upgrade finalize`";
-        let is_supported = has_level(&self.service.context, MIRRORS_FROM).await?;
+        let is_supported = self.has_level(MIRRORS_FROM).await?;
         is_supported.then_some(()).ok_or(ServiceError::fixed(Kind::Unsupported, text))
+    }
+
+    /// Whether the cluster has reached a feature level.
+    pub async fn has_level(&self, level: FeatureLevel) -> Result<bool, ServiceError> {
+        has_level(&self.service.context, level).await
     }
 
     /// The jobs of all links, or of the one with this name.

@@ -10,6 +10,7 @@ mod verify;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_control_api::topic_configs::TOPIC_OWNERS_FROM;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{JobStatus, LINK_JOB_KIND, MirrorConfigs};
 use ottla_env::compiled_once;
@@ -68,9 +69,13 @@ impl Links {
         // Before any request, so that a missing secret is the first error.
         definition.stored("", &self.secret)?;
         let mut made = Box::pin(plan::make(&mut SourceCluster::new(&link), &mirrors)).await?;
-        let spec = definition.stored(&made.plan.source_cluster, &self.secret)?.encode()?;
+        let stored = StoredLink {
+            uses_owner_rights: mirrors.has_level(TOPIC_OWNERS_FROM).await?,
+            ..definition.stored(&made.plan.source_cluster, &self.secret)?
+        };
+        let spec = stored.encode()?;
         let present = mirrors.links(Some(&link.name)).await?.pop();
-        let is_equal = present.as_ref().is_some_and(|(_, status)| self.runs_as(status, &spec));
+        let is_equal = present.as_ref().is_some_and(|(_, status)| self.runs_as(status, &stored));
         if present.is_some() && !is_equal && !options.replace {
             let message =
                 format!("link {} exists with another definition: pass --replace", link.name);
@@ -115,17 +120,18 @@ impl Links {
         definition.stored("", &self.secret)?;
         let Some((_, status)) = mirrors.links(Some(&name)).await?.pop() else { return Ok(false) };
         let cluster = StoredLink::decode(&status.entry.definition.spec)?.cluster;
-        Ok(self.runs_as(&status, &definition.stored(&cluster, &self.secret)?.encode()?))
+        Ok(self.runs_as(&status, &definition.stored(&cluster, &self.secret)?))
     }
 
-    /// Whether a link's job has this specification, and an owner who may still run it.
-    fn runs_as(&self, job: &JobStatus, spec: &[u8]) -> bool {
+    /// Whether a link's job has this definition, and an owner who may still run it.
+    fn runs_as(&self, job: &JobStatus, wanted: &StoredLink) -> bool {
         let stored = &job.entry.definition;
         let has_owner = stored.owner.as_ref().is_some_and(|owner| {
             let owner = self.service.caller_for(owner, LINK_JOB_KIND);
             owner.is_ok_and(|owner| self.service.mirrors(&owner, AclOperation::Alter).is_ok())
         });
-        stored.spec == spec && has_owner
+        has_owner
+            && StoredLink::decode(&stored.spec).is_ok_and(|link| link.has_definition_of(wanted))
     }
 
     /// Pauses a link, or resumes it. Its topics stay read-only.

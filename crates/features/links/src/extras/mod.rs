@@ -20,7 +20,7 @@ pub use self::ledger::forget_copies;
 use self::schemas::SchemaFollower;
 use crate::error::{LinkError, LinkResult};
 use crate::limits::LAST_EXTRAS_TIME_MAX;
-use crate::settings::LinkSettings;
+use crate::settings::{CheckedLink, LinkSettings};
 use crate::source::SourceCluster;
 
 /// A kind of thing that follows on request.
@@ -57,9 +57,16 @@ impl ExtraKind {
 #[derive(Clone, Copy)]
 pub struct ExtrasTarget<'a> {
     pub link: &'a str,
-    /// The service with its authorizer. The link copies only what its owner could change by hand.
+    /// The service with its authorizer.
     pub service: &'a Service,
     pub mirrors: &'a MirrorService,
+}
+
+impl<'a> ExtrasTarget<'a> {
+    /// The service through which a link writes schemas and quotas.
+    fn service_of(self, link: &CheckedLink) -> &'a Service {
+        if link.uses_owner_rights { self.service } else { self.mirrors.unrestricted().0 }
+    }
 }
 
 /// The rounds of one kind.

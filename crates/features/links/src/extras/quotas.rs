@@ -6,7 +6,7 @@ use kafka_protocol::messages::DescribeClientQuotasRequest;
 use ottla_control_api::security::{QuotaEntity, QuotaKind};
 use ottla_model::{AclOperation, NamespaceName, printable};
 use ottla_service::security::quotas::entities;
-use ottla_service::{QuotaAlteration, ServiceError};
+use ottla_service::{Caller, QuotaAlteration, Service, ServiceError};
 
 use super::ExtrasTarget;
 use super::ledger::{CopyLedger, EntryChanges};
@@ -18,9 +18,9 @@ type QuotaKey = (QuotaEntity, QuotaKind);
 
 /// One round. Returns a line for each quota that cannot be copied.
 pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkResult<Vec<String>> {
-    let service = target.service;
+    let service = target.service_of(&source.link);
     let caller = target.mirrors.unrestricted().1;
-    require_quota_rights(target)?;
+    require_quota_rights(service, caller)?;
     let ledger = CopyLedger::<QuotaKey, f64>::open(target, "quota").await?;
     let (wanted, mut problems) = read(source).await?;
     let mut here = BTreeMap::new();
@@ -49,10 +49,9 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
 }
 
 /// Fails unless the link's owner could read and change the quotas by hand.
-fn require_quota_rights(target: ExtrasTarget<'_>) -> LinkResult<()> {
-    let caller = target.mirrors.unrestricted().1;
+fn require_quota_rights(service: &Service, caller: &Caller) -> LinkResult<()> {
     let right = AclOperation::AlterConfigs;
-    target.service.access(caller).cluster(right).map_err(|_| {
+    service.access(caller).cluster(right).map_err(|_| {
         LinkError::invalid(format!("{} lacks {right} on this cluster: grant it", caller.principal))
     })
 }

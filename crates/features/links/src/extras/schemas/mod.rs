@@ -85,7 +85,7 @@ impl SchemaFollower {
         let source = self.source.clone().map_or_else(|| client_of(link), Ok)?;
         self.source = Some(source.clone());
         let caller = target.mirrors.unrestricted().1;
-        let registry = Registry::new(target.service.clone());
+        let registry = Registry::new(target.service_of(link).clone());
         let names = SubjectNames { link: &link.name, prefix: &link.settings.prefix };
         let pair = RegistryPair { source: &source, here: registry.call(caller), names, target };
 
