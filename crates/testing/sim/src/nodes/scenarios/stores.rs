@@ -139,11 +139,14 @@ impl World {
     fn stop_with_late_successor(&mut self) -> Result<(), Violation> {
         self.begin_inline()?;
         let leader = self.leader().ok_or("there is no leader")?;
+        // Until the stop, each request ends within `HAND_OVER_AFTER`, so the leader stays.
+        let latency = Latency { usual: SLOW_REQUEST, ..Latency::default() };
+        self.servers[leader].store.set_rates(FaultRates { latency, ..FaultRates::default() });
+        self.pass(HARM_MS)?;
         // No write that begins with the hand-over ends before the transfer is given up.
         let usual = 2 * TRANSFER_DEADLINE + Duration::from_millis(200);
         let latency = Latency { usual, ..Latency::default() };
         self.servers[leader].store.set_rates(FaultRates { latency, ..FaultRates::default() });
-        self.pass(HARM_MS)?;
         await_line("transferring leadership");
         self.servers[leader].is_wanted = false;
         self.servers[leader].stop();
