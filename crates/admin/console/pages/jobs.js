@@ -29,11 +29,15 @@ function lagText ({ progress: { unit, lag } }) {
 }
 
 /**
- * A count, which stands out while a part of it is not acknowledged.
+ * The records that are not acknowledged, as in `ottla job list`. The total follows if it is higher.
  * @param {number} total
  * @param {number} unacknowledged
+ * @param {boolean} [isUncounted]
  */
-const lossCount = (total, unacknowledged) => unacknowledged > 0 ? badge('warning', count(total)) : count(total)
+const lossCount = (total, unacknowledged, isUncounted) => [
+  unacknowledged > 0 || isUncounted ? badge('warning', count(unacknowledged) + (isUncounted ? '+' : '')) : '0',
+  total > unacknowledged && h('div.muted', `${count(total)} in all`)
+]
 
 export function jobs () {
   /** @param {Job} job */
@@ -49,7 +53,7 @@ export function jobs () {
     ['>Lag', lagText],
     ['>Lag in time', ({ progress }) => progress.lagSeconds === null ? '–' : duration(progress.lagSeconds)],
     ['Last progress (UTC)', ({ progress }) => progress.lastProgressMs === null ? '–' : utc(progress.lastProgressMs)],
-    ['>Lost', ({ losses }) => losses.hasUncountedLoss ? badge('warning', `${count(losses.lost)}+`) : lossCount(losses.lost, losses.unacknowledgedLost)],
+    ['>Lost', ({ losses }) => lossCount(losses.lost, losses.unacknowledgedLost, losses.hasUncountedLoss)],
     ['>Rejected', ({ losses }) => lossCount(losses.rejected, losses.unacknowledgedRejected)],
     ['>Change', acknowledgeButton]
   ]

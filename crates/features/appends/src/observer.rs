@@ -110,7 +110,14 @@ impl<'a> ListedOwner<'a> {
         match &*self.head.kind {
             STEP_INPUT_KIND => {
                 facts.usual_delay = STEP_INPUT_DELAY;
-                facts.input = self.end_of_topics(survey).map(|end| input_of(report, end));
+                facts.input = self.input_of_topics(report, survey);
+                // The view is newer than the offsets, so it tells a deleted topic from a new one.
+                facts.is_input_deleted = facts.input.is_none()
+                    && self
+                        .head
+                        .held
+                        .iter()
+                        .any(|id| survey.view.topics.iter().all(|topic| topic.id != *id));
             }
             SOURCE_KIND => {
                 let silence_ms = survey.time_ms.saturating_sub(owner.changed_ms).max(0);
@@ -124,10 +131,20 @@ impl<'a> ListedOwner<'a> {
         Some(facts)
     }
 
-    fn end_of_topics(&self, survey: FeatureSurvey<'_>) -> Option<u64> {
-        self.head.held.iter().try_fold(0, |sum: u64, topic| {
-            Some(sum.saturating_add(survey.offsets(*topic)?.input_from(&[]).end))
-        })
+    /// The report has only the sum of its positions, so the deleted offsets ahead of it are a lower bound.
+    fn input_of_topics(
+        &self,
+        report: &WorkerReport,
+        survey: FeatureSurvey<'_>,
+    ) -> Option<InputEnd> {
+        let mut end: u64 = 0;
+        let mut start: u64 = 0;
+        for topic in &self.head.held {
+            let offsets = survey.offsets(*topic)?;
+            end = end.saturating_add(offsets.input_from(&[]).end);
+            start = offsets.log_starts().map(i64::unsigned_abs).fold(start, u64::saturating_add);
+        }
+        Some(InputEnd { overtaken: start.saturating_sub(report.position), ..input_of(report, end) })
     }
 }
 

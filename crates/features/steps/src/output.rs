@@ -81,7 +81,12 @@ struct WrittenSteps {
     first: u64,
     /// Only steps with records.
     tallies: BTreeMap<u64, RecordTally>,
+    /// For each step with dropped records, the most records that the engine has written. A repetition drops no new ones.
+    offered: BTreeMap<u64, u64>,
 }
+
+/// The key of the document with [`WrittenSteps::offered`]: pairs of big-endian numbers.
+const OFFERED_KEY: &str = "offered";
 
 impl WrittenSteps {
     fn decode(endpoint: &EndpointName, documents: &OwnedDocuments) -> Result<Self> {
@@ -90,7 +95,29 @@ impl WrittenSteps {
         for step in steps_in(documents) {
             tallies.insert(step, endpoint.decode(documents, &step_key(step))?);
         }
-        Ok(Self { first: head.steps.start, tallies })
+        let stored = documents.get(OFFERED_KEY).map_or(&[][..], |value| &value[..]);
+        let pairs = stored.as_chunks::<8>().0.as_chunks::<2>().0;
+        let mut offered: BTreeMap<u64, u64> =
+            pairs.iter().map(|pair| pair.map(u64::from_be_bytes).into()).collect();
+        offered.retain(|step, _| *step >= head.steps.start);
+        Ok(Self { first: head.steps.start, tallies, offered })
+    }
+
+    /// Notes a step with more records than are stored. Returns the dropped records that were not noted before.
+    fn note_dropped(&mut self, current: CurrentStep) -> u64 {
+        let stored = self.tally(current.step).count;
+        let known = self.offered.entry(current.step).or_insert(stored);
+        let new = current.tally.count.saturating_sub(*known);
+        *known += new;
+        new
+    }
+
+    fn encode_offered(&self) -> Vec<u8> {
+        self.offered
+            .iter()
+            .flat_map(|(step, count)| [*step, *count])
+            .flat_map(u64::to_be_bytes)
+            .collect()
     }
 
     fn tally(&self, step: u64) -> RecordTally {
@@ -252,7 +279,8 @@ impl StepOutput {
             let change = expired.fold(change, |change, key| change.remove(&key));
             if self.store.apply(&change).await? {
                 let tallies = self.written.tallies.split_off(&step);
-                self.written = WrittenSteps { first: step, tallies };
+                let offered = self.written.offered.split_off(&step);
+                self.written = WrittenSteps { first: step, tallies, offered };
                 return Ok(());
             }
             self.reload().await?;
@@ -294,8 +322,7 @@ impl StepOutput {
                 }
             }
             if receipt.warnings.contains(&StepWarning::Dropped(current.step)) {
-                let counted = before.tally.count.max(self.written.tally(current.step).count);
-                self.report_dropped(current.tally.count - counted).await;
+                self.report_dropped(current).await;
             }
             self.current = Some(current);
             self.log(&receipt.warnings);
@@ -305,9 +332,14 @@ impl StepOutput {
     }
 
     /// Stores the count of dropped records. If that fails, the next write stores the count.
-    async fn report_dropped(&mut self, dropped: u64) {
+    async fn report_dropped(&mut self, current: CurrentStep) {
+        let dropped = self.written.note_dropped(current);
+        if dropped == 0 {
+            return;
+        }
         self.store.report.lost = self.store.report.lost.saturating_add(dropped);
-        let change = self.store.reporting(self.store.change(), self.written.end());
+        let change = self.store.change().put(OFFERED_KEY, self.written.encode_offered());
+        let change = self.store.reporting(change, self.written.end());
         if let Err(error) = self.store.apply(&change).await {
             tracing::debug!(%error, "cannot store the count of dropped records");
         }

@@ -77,6 +77,10 @@ async fn other_fewer_or_more_records_in_an_earlier_step_give_a_warning() -> Resu
     output.start_step(4)?;
     write(&mut output, 7..8, 0, &[]).await?;
     write(&mut output, 7..9, 1, &[StepWarning::Differs(4)]).await?;
+    // A crash loop drops the same records again.
+    let mut output = open(&factory).await?;
+    output.start_step(2)?;
+    write(&mut output, 4..7, 0, &[StepWarning::Dropped(2)]).await?;
     let documents = OwnedClient::new(&ottla).read(NAME, WorkerReport::KEY).await?;
     let report = documents.get(WorkerReport::KEY).and_then(|bytes| WorkerReport::decode(bytes));
     ensure!(

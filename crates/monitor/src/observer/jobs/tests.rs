@@ -97,6 +97,17 @@ fn a_job_is_stalled_or_behind_only_when_its_input_waits_for_too_long() {
 }
 
 #[test]
+fn a_new_leader_counts_an_earlier_failure_from_its_beginning() {
+    let activity = JobActivity::Failing { reason: "silent".to_owned(), since_ms: Some(-300_000) };
+    let silent = || JobFacts { activity: activity.clone(), ..unmeasured() };
+    let mut leader = Leader::default();
+    for _ in 0..2 {
+        assert_eq!(leader.observe([silent()]), NONE, "the worker may be about to report again");
+    }
+    assert_eq!(leader.observe([silent()]), ["job_failing"]);
+}
+
+#[test]
 fn a_failure_is_reported_once_it_lasts_and_hides_its_symptoms() {
     let failing = || JobFacts { activity: JobActivity::failing("denied"), ..job(0, 9) };
     let mut leader = Leader::default();

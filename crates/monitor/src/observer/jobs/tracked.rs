@@ -60,9 +60,7 @@ impl JobClocks {
             ..Self::default()
         };
         next.failing_since_ms = match &facts.activity {
-            JobActivity::Failing { since_ms: Some(since), .. } => {
-                Some(self.first_seen_ms.max(*since))
-            }
+            JobActivity::Failing { since_ms: Some(since), .. } => Some(*since),
             JobActivity::Failing { .. } | JobActivity::Unassigned => {
                 Some(self.failing_since_ms.unwrap_or(now_ms))
             }
@@ -167,7 +165,10 @@ impl TrackedJob {
             _ if rules.reports_lasting_failures => Duration::ZERO,
             _ => options.stall_time,
         };
-        elapsed(self.clocks.failing_since_ms, self.time_ms).filter(|time| *time >= patience)
+        // A worker outside the cluster needs a moment to report again after the cluster was down.
+        let watched = elapsed(Some(self.clocks.first_seen_ms), self.time_ms)?;
+        let failing = elapsed(self.clocks.failing_since_ms, self.time_ms)?;
+        (failing >= patience && watched >= patience.min(JOB_STALL_GRACE)).then_some(failing)
     }
 
     /// The time without progress, if input has waited for too long.
