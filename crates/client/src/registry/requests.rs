@@ -165,6 +165,20 @@ impl RegistryClient {
         Ok(found(self.get::<RemoteMaxId>(&path).await)?.and_then(|schema| schema.max_id))
     }
 
+    /// The subjects that use an id in a context, named by its prefix. `None` if the registry does not tell them.
+    pub async fn subjects_of(
+        &self,
+        id: i32,
+        context: &str,
+    ) -> RegistryOutcome<Option<Vec<String>>> {
+        let scope = if context.is_empty() {
+            String::new()
+        } else {
+            format!("&subject={}", percent_encoded(context))
+        };
+        if_supported(self.get(&format!("/schemas/ids/{id}/subjects?deleted=true{scope}")).await)
+    }
+
     /// Keeps the new ids of a context, named by its prefix, above an id. Only Ottla's registry can.
     pub async fn raise_last_id(&self, context: &str, id: i32) -> RegistryOutcome<()> {
         let path = format!(

@@ -1,27 +1,25 @@
-//! A small Kafka client for the command line and the library: one connection, one request at a time.
+//! A small Kafka client for the command line and the library: one connection, one call at a time.
 //!
 //! A first request that fails or stays unanswered makes it ask whether the port is a Kafka listener at all,
 //! and whether it demands a login.
+
+mod exchange;
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{
-    MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
-};
-use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_env::{compiled_once, delay};
-use ottla_model::admin_port::NAMESPACE_TAG;
 use ottla_model::{ClusterId, HostPort, NamespaceName, printable};
 use ottla_wire::apis::Api;
-use ottla_wire::codec::MessageCodec;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use self::exchange::{EncodedRequest, decode_response};
 use crate::context::ClientContext;
 use crate::error_words::error_words;
 use crate::failure::{Failure, FailureKind};
@@ -37,14 +35,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time for a response: a request may wait for the election of a controller.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The longest response: the metadata of a hundred thousand partitions has a few megabytes.
-const RESPONSE_BYTES_MAX: u32 = 256 << 20;
-
-/// The memory that the length of a response reserves before its bytes arrive.
-const RESPONSE_BYTES_RESERVED: usize = 8 << 20;
-
-const CLIENT_ID: &str = "ottla-cli";
 
 /// A connection to a broker.
 pub struct KafkaClient {
@@ -279,6 +269,38 @@ impl KafkaClient {
         self.send(version, request).await
     }
 
+    /// Sends some short requests before it reads their responses, so that they share one round trip. They must fit into the
+    /// buffers of the connection.
+    ///
+    /// # Errors
+    /// As for [`Self::call`].
+    pub async fn call_all<R: Request>(
+        &mut self,
+        version: i16,
+        requests: &[R],
+    ) -> Result<Vec<R::Response>, Failure> {
+        if let Some(session) = self.session.filter(ClientSaslSession::is_due) {
+            self.renew(session).await?;
+        }
+        let within = self.context.deadline.within(RESPONSE_TIMEOUT);
+        let exchange = async {
+            let mut sent = Vec::new();
+            for request in requests {
+                sent.push(self.write_request(EncodedRequest::new(version, request)?).await?);
+            }
+            let mut responses = Vec::new();
+            for request in sent {
+                responses.push(decode_response::<R>(version, self.read_response(request).await?)?);
+            }
+            anyhow::Ok(responses)
+        };
+        match timeout(within, exchange).await {
+            Ok(Ok(responses)) => Ok(responses),
+            Ok(Err(error)) => Err(self.failure_of(error, false).await),
+            Err(_) => Err(self.context.deadline.no_answer(&self.broker, RESPONSE_TIMEOUT)),
+        }
+    }
+
     #[compiled_once]
     async fn renew(&mut self, session: ClientSaslSession) -> Result<(), Failure> {
         let namespace = self.namespace.take();
@@ -359,72 +381,6 @@ impl KafkaClient {
         let body = self.exchange_encoded(EncodedRequest::new(version, request)?).await?;
         decode_response::<R>(version, body)
     }
-
-    /// Returns the body of the response.
-    async fn exchange_encoded(&mut self, request: EncodedRequest) -> anyhow::Result<Bytes> {
-        let EncodedRequest { key, version, header_version, body } = request;
-        self.last = self.last % i32::MAX + 1;
-        let client_id = self.context.security.client_id.as_deref().unwrap_or(CLIENT_ID);
-        let client_id = match &self.namespace {
-            // A broker keeps only the beginning of a long client id.
-            Some(namespace) => format!("{NAMESPACE_TAG}{namespace},{client_id}").into(),
-            None => text(client_id),
-        };
-        let header = RequestHeader::default()
-            .with_request_api_key(key)
-            .with_request_api_version(version)
-            .with_correlation_id(self.last)
-            .with_client_id(Some(client_id));
-        let mut start = BytesMut::new();
-        header.encode(&mut start, header_version)?;
-        let length = u32::try_from(start.len() + body.len())?.to_be_bytes();
-        self.socket.write_all_buf(&mut Buf::chain(&length[..], start).chain(body)).await?;
-        self.socket.flush().await?;
-
-        let mut head = [0; 8];
-        self.head.clear();
-        (&mut self.socket).take(8).read_to_end(&mut self.head).await?;
-        io::Read::read_exact(&mut self.head.as_slice(), &mut head)?;
-        let (length, correlation) = ((&head[..4]).get_u32(), (&head[4..]).get_i32());
-        anyhow::ensure!(
-            (4..=RESPONSE_BYTES_MAX).contains(&length) && correlation == self.last,
-            "the answer is not a Kafka response"
-        );
-        let mut frame = Vec::with_capacity((length as usize).min(RESPONSE_BYTES_RESERVED));
-        frame.extend_from_slice(&head[4..]);
-        (&mut self.socket).take(u64::from(length) - 4).read_to_end(&mut frame).await?;
-        if frame.len() < length as usize {
-            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-        }
-        let mut frame = Bytes::from(frame);
-        ResponseHeader::decode(&mut frame, api_key(key).response_header_version(version))?;
-        Ok(frame)
-    }
-}
-
-/// A request without its header.
-struct EncodedRequest {
-    key: i16,
-    version: i16,
-    header_version: i16,
-    body: Bytes,
-}
-
-impl EncodedRequest {
-    fn new<R: Request>(version: i16, request: &R) -> anyhow::Result<Self> {
-        let body = MessageCodec::request(api_key(R::KEY), version).encode(request)?;
-        Ok(Self { key: R::KEY, version, header_version: R::header_version(version), body })
-    }
-}
-
-fn decode_response<R: Request>(version: i16, mut body: Bytes) -> anyhow::Result<R::Response> {
-    let response = MessageCodec::response(api_key(R::KEY), version).decode(&mut body)?;
-    anyhow::ensure!(
-        !body.has_remaining(),
-        "{} unexpected bytes after the response",
-        body.remaining()
-    );
-    Ok(response)
 }
 
 fn api_key(key: i16) -> ottla_wire::apis::ApiKey {
