@@ -31,6 +31,7 @@
 //! | `iceberg` | a table of Avro records beside the Connect sink of Apache Iceberg: processor time and memory |
 //! | `life`, `life-http` | the processor time of a byte's produce, merge, read and deletion in three zones, with and without TLS |
 //! | `link` | a link beside MirrorMaker 2: processor time and lag; its memory with 10,000 partitions |
+//! | `link-switch` | the copy, verification and promotion of 5,000 topics, 50,000 partitions and 5,000 groups, 100 ms away |
 //! | `outbox` | the outbox relay beside Debezium: rows per second and memory |
 //! | `pipeline` | a pipeline beside three stages that are chained by hand with transactions: rate and latency |
 //! | `remote` | latency and objects of a cluster's object route, on a store as slow as a remote one |
@@ -233,11 +234,12 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "life" => cases::life::run(bench, StoreScheme::Https).await,
         "life-http" => cases::life::run(bench, StoreScheme::Http).await,
         "link" => cases::link::run(bench).await,
+        "link-switch" => cases::link_switch::run(bench).await,
         "outbox" => Box::pin(cases::outbox::run(bench)).await,
         "pipeline" => cases::pipeline::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, life, life-http, link, outbox, pipeline, recovery, remote, {}",
+            "there is no case {case}; there are {}, transaction-state, advice, edge, embedded, http, iceberg, life, life-http, link, link-switch, outbox, pipeline, recovery, remote, {}",
             DEFAULT_CASES.join(", "),
             ZONE_CASES.join(", ")
         ),

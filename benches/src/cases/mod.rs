@@ -14,6 +14,7 @@ pub mod iceberg;
 pub mod latency;
 pub mod life;
 pub mod link;
+pub mod link_switch;
 pub mod markers;
 pub mod memory;
 pub mod merged;

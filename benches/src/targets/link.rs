@@ -19,3 +19,11 @@ pub const LAG: [Measure; 2] = [
 /// The peak of one node with all roles, which copies a backlog in each partition.
 pub const WIDE_MEMORY: Measure =
     measure("Link: memory with 10,000 partitions", "MiB", AtMost(512.0));
+/// From the start of `link create` until the mirror has all records and all offsets of groups.
+pub const DISTANT_COPY: Measure = measure("Link: copy many topics, 100 ms away", "s", Target::None);
+/// `link verify` of that copy.
+pub const DISTANT_VERIFY: Measure =
+    measure("Link: verify many topics, 100 ms away", "s", Target::None);
+/// `link promote` of that copy.
+pub const DISTANT_PROMOTE: Measure =
+    measure("Link: promote many topics, 100 ms away", "s", AtMost(60.0));
