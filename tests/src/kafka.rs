@@ -31,6 +31,11 @@ const JVM: [&str; 9] = [
     "-Djava.awt.headless=true",
 ];
 
+/// The heap of each node of a cluster in a test.
+const SMALL_HEAP: &str = "-Xmx320m";
+/// The cleaner's default buffer would take much of that heap.
+const SMALL_CLEANER: &str = "log.cleaner.dedupe.buffer.size=8000000\n";
+
 /// One node with both roles (KRaft).
 #[derive(Debug)]
 pub struct Kafka {
@@ -110,6 +115,34 @@ impl Kafka {
         Ok(cluster)
     }
 
+    /// Starts a cluster whose nodes have small heaps, and reach each other directly. Their ids count from 1.
+    pub async fn start_small_cluster(
+        scratch: &Scratch,
+        nodes: usize,
+        settings: &str,
+    ) -> Result<Vec<Self>> {
+        let ports: Vec<(u16, u16)> =
+            (0..nodes).map(|_| Ok((ports::free()?, ports::free()?))).collect::<Result<_>>()?;
+        let voters: Vec<String> = (1..)
+            .zip(&ports)
+            .map(|(id, (_, controller))| format!("{id}@127.0.0.1:{controller}"))
+            .collect();
+        let mut cluster = Vec::new();
+        for (id, ports) in (1..).zip(ports) {
+            let text = properties(scratch, id, ports, &voters, &[]) + SMALL_CLEANER + settings;
+            let process = start(scratch, id, &text, &small_jvm()).await?;
+            cluster.push(Self { port: ports.0, process });
+        }
+        Self::until_ready(&mut cluster).await?;
+        Ok(cluster)
+    }
+
+    /// Starts a node of such a cluster again whose process has ended, and waits until each node knows all.
+    pub async fn restart_in(cluster: &mut [Self], scratch: &Scratch, id: usize) -> Result<()> {
+        cluster[id - 1].process = spawn(scratch, id, &small_jvm())?;
+        Self::until_ready(cluster).await
+    }
+
     async fn start_one(
         scratch: &Scratch,
         listeners: &[&str],
@@ -162,6 +195,10 @@ impl Kafka {
     pub fn process(&mut self) -> &mut Process {
         &mut self.process
     }
+}
+
+fn small_jvm() -> Vec<&'static str> {
+    [&jvm::SHORT_LIVED[..], &[SMALL_HEAP]].concat()
 }
 
 /// The settings of a node: defaults, but for what a cluster of this size needs.
