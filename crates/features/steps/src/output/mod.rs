@@ -6,19 +6,21 @@
 //!
 //! After a failed or cancelled write the output has no producer. The next one reads the documents, which are the only truth.
 
-use std::collections::BTreeMap;
+mod written;
+
 use std::fmt;
 use std::time::Duration;
 
-use ottla_library::owned::{self, OwnedDocuments, OwnedOutcome, ProgressUnit};
+use ottla_library::owned::{self, OwnedOutcome, ProgressUnit};
 use ottla_library::ranges::{self, RangeFetcher, RangeTopic};
 use ottla_library::{Error, ErrorKind, Ottla, Producer, ProducerOptions, Record, Result};
 use tokio::time::Instant;
 
+use self::written::{OFFERED_KEY, WrittenSteps};
 use crate::config::StepOutputConfig;
-use crate::documents::{EndpointHead, HEAD_KEY, StepDocument, TOPICS_KEY, step_key};
+use crate::documents::{StepDocument, TOPICS_KEY, step_key};
 use crate::limits::{ATTEMPTS_MAX, STEPS_MAX, THROTTLE_BLAME_FACTOR};
-use crate::store::{ALIAS_LOST, EndpointName, EndpointStore, steps_in};
+use crate::store::{ALIAS_LOST, EndpointName, EndpointStore};
 use crate::tally::RecordTally;
 
 /// A sign that the engine is not deterministic. It is also logged. The stored records stay as they are.
@@ -73,88 +75,6 @@ struct WritePace {
     throttled: Duration,
     /// Whether it has reached its commit.
     is_sent: bool,
-}
-
-/// The stored steps of an output.
-#[derive(Default)]
-struct WrittenSteps {
-    first: u64,
-    /// Only steps with records.
-    tallies: BTreeMap<u64, RecordTally>,
-    /// For each step with dropped records, the most records that the engine has written. A repetition drops no new ones.
-    offered: BTreeMap<u64, u64>,
-}
-
-/// The key of the document with [`WrittenSteps::offered`]: pairs of big-endian numbers.
-const OFFERED_KEY: &str = "offered";
-
-impl WrittenSteps {
-    fn decode(endpoint: &EndpointName, documents: &OwnedDocuments) -> Result<Self> {
-        let head: EndpointHead = endpoint.decode(documents, HEAD_KEY)?;
-        let mut tallies = BTreeMap::new();
-        for step in steps_in(documents) {
-            tallies.insert(step, endpoint.decode(documents, &step_key(step))?);
-        }
-        let stored = documents.get(OFFERED_KEY).map_or(&[][..], |value| &value[..]);
-        let pairs = stored.as_chunks::<8>().0.as_chunks::<2>().0;
-        let mut offered: BTreeMap<u64, u64> =
-            pairs.iter().map(|pair| pair.map(u64::from_be_bytes).into()).collect();
-        offered.retain(|step, _| *step >= head.steps.start);
-        Ok(Self { first: head.steps.start, tallies, offered })
-    }
-
-    /// Notes a step with more records than are stored. Returns the dropped records that were not noted before.
-    fn note_dropped(&mut self, current: CurrentStep) -> u64 {
-        let stored = self.tally(current.step).count;
-        let known = self.offered.entry(current.step).or_insert(stored);
-        let new = current.tally.count.saturating_sub(*known);
-        *known += new;
-        new
-    }
-
-    fn encode_offered(&self) -> Vec<u8> {
-        self.offered
-            .iter()
-            .flat_map(|(step, count)| [*step, *count])
-            .flat_map(u64::to_be_bytes)
-            .collect()
-    }
-
-    fn tally(&self, step: u64) -> RecordTally {
-        self.tallies.get(&step).copied().unwrap_or_default()
-    }
-
-    /// The step behind the last one with records.
-    fn end(&self) -> u64 {
-        self.tallies.last_key_value().map_or(self.first, |(step, _)| step + 1)
-    }
-
-    /// Whether these steps lack nothing of earlier ones.
-    fn follow(&self, earlier: &Self) -> bool {
-        let mut kept = earlier.tallies.range(self.first..);
-        self.first >= earlier.first && kept.all(|(step, had)| self.tally(*step).count >= had.count)
-    }
-
-    /// Decides the fate of the next records of a step, and adds them to its tally.
-    fn judge(&self, current: &mut CurrentStep, records: &[Record]) -> StepReceipt {
-        let stored = self.tally(current.step);
-        let mut receipt = StepReceipt::default();
-        let mut surplus = 0;
-        for record in records {
-            current.tally.add_written(record);
-            surplus += usize::from(current.tally.count > stored.count);
-            if current.tally.count == stored.count && current.tally != stored {
-                receipt.warnings.push(StepWarning::Differs(current.step));
-            }
-        }
-        match self.tallies.range(current.step + 1..).next() {
-            None => receipt.appended = surplus,
-            Some(_) if surplus > 0 => receipt.warnings.push(StepWarning::Dropped(current.step)),
-            Some(_) => {}
-        }
-        receipt.discarded = records.len() - receipt.appended;
-        receipt
-    }
 }
 
 /// Writes numbered steps to a topic. Its readers need `read_committed`. Any operation may be cancelled and repeated.
