@@ -8,10 +8,11 @@ use uuid::Uuid;
 
 use super::RegistryCall;
 use super::look_up::LookUpOptions;
-use super::register::{PlannedId, PlannedVersion, next_version, reserve_id};
+use super::register::{PlannedId, PlannedVersion, context_ids, next_version, reserve_id};
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
+use crate::limits::IDS_SKIPPED;
 use crate::store::RegistryTransaction;
-use crate::store::values::{SchemaPlace, StoredSchema, StoredVersion};
+use crate::store::values::{ContextValue, SchemaPlace, StoredSchema, StoredVersion};
 use crate::subject::SubjectName;
 use crate::version::{NewSchema, SubjectVersion, Visibility};
 
@@ -25,6 +26,36 @@ impl RegistryCall<'_> {
             reserve_id(transaction, context, PlannedId::Imported(id)).await?;
             if self.commit(transaction).await? {
                 self.audit("RaiseSchemaId", context).with("id", id).succeed();
+                return Ok(());
+            }
+            attempts.after_conflict().await?;
+        }
+    }
+
+    /// Skips the ids that the source of a link may have assigned unseen, as a restore skips those of a lost end of the log.
+    /// A repetition changes nothing. Needs ALTER on the cluster.
+    ///
+    /// The distance is random, because the source may skip from the same id, in a restore or in a switch of its own.
+    pub async fn skip_ids_for_switch(&self) -> RegistryResult<()> {
+        self.require_on_cluster(AclOperation::Alter)?;
+        let skipped = IDS_SKIPPED + self.service().random().below(IDS_SKIPPED as u64) as i64;
+        let mut attempts = self.attempts();
+        loop {
+            let transaction = &mut self.begin();
+            let mut contexts = transaction.contexts().await?;
+            contexts.retain(|context| !context.context().is_empty());
+            contexts.push(SubjectName::default());
+            let mut has_skipped = false;
+            for context in contexts {
+                let ids = context_ids(transaction, &context).await?;
+                if !ids.switched {
+                    let last_id = ids.last_id.saturating_add(skipped);
+                    let ids = ContextValue { last_id, switched: true, ..ids };
+                    transaction.put(transaction.keys.context(&context), Some(&ids));
+                    has_skipped = true;
+                }
+            }
+            if !has_skipped || self.commit(transaction).await? {
                 return Ok(());
             }
             attempts.after_conflict().await?;

@@ -260,12 +260,7 @@ pub(super) async fn reserve_id(
     subject: &SubjectName,
     planned: PlannedId,
 ) -> RegistryResult<i32> {
-    let stored = transaction.context(subject).await?;
-    if stored.is_none() {
-        // It exists from now on, so a deletion needs no room in a full table.
-        transaction.invalidate_caches();
-    }
-    let ids = stored.unwrap_or_default().after_losses(transaction.documents.losses());
+    let ids = context_ids(transaction, subject).await?;
     let id = match planned {
         PlannedId::Existing(id) | PlannedId::Imported(id) => id,
         PlannedId::Next => i32::try_from(ids.last_id.saturating_add(1)).map_err(|_| {
@@ -273,7 +268,28 @@ pub(super) async fn reserve_id(
             RegistryErrorKind::NotPermitted.saying(text)
         })?,
     };
-    let ids = ContextValue { last_id: ids.last_id.max(id.into()), deleted: false, ..ids };
+    let is_overtaken = !matches!(planned, PlannedId::Next) && i64::from(id) > ids.last_id;
+    let ids = ContextValue {
+        last_id: ids.last_id.max(id.into()),
+        deleted: false,
+        switched: ids.switched && !is_overtaken,
+        ..ids
+    };
     transaction.put(transaction.keys.context(subject), Some(&ids));
     Ok(id)
+}
+
+/// The ids of a context, which the caller then stores.
+pub(super) async fn context_ids(
+    transaction: &mut RegistryTransaction<'_>,
+    subject: &SubjectName,
+) -> RegistryResult<ContextValue> {
+    let mut stored = transaction.context(subject).await?;
+    if stored.is_none() {
+        // It exists from now on, so a deletion needs no room in a full table.
+        transaction.invalidate_caches();
+        // The source of a link may have had this context, and the link may never have seen it.
+        stored = transaction.context(&SubjectName::default()).await?.filter(|ids| ids.switched);
+    }
+    Ok(stored.unwrap_or_default().after_losses(transaction.documents.losses()))
 }

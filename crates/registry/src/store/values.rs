@@ -138,6 +138,9 @@ pub(crate) struct ContextValue {
     /// The losses of the cluster for which ids have been skipped.
     pub losses: u32,
     pub deleted: bool,
+    /// Whether ids were skipped for a switch of mirrors, and no id of another registry has passed them since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub switched: bool,
 }
 
 impl ContextValue {
