@@ -68,6 +68,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "cut",
             "owned",
             "hold",
+            "point",
             "registry_document",
             "checkpoint",
             "snapshot",

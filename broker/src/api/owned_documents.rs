@@ -2,7 +2,7 @@
 //!
 //! Its scope is the caller's namespace. A change needs WRITE on the transactional id and READ on each held topic. A read,
 //! a list and a wait for the archive need DESCRIBE on the id. A deletion is audited. The documents of a pipeline are
-//! read-only.
+//! read-only. A point has only the topics, groups and ids that the caller may describe.
 //!
 //! A late request is refused as one of EndTxn is. ApiVersions lists the API only for Ottla's library.
 //!
@@ -63,6 +63,9 @@ async fn answer(
         }
         OwnedCall::Delete(id) => {
             service.delete_owned(caller, &id).await.map(|()| OwnedAnswer::Deleted)
+        }
+        OwnedCall::ReadPoint(query) => {
+            service.read_point(caller, &query).await.map(OwnedAnswer::Point)
         }
     }
 }

@@ -113,6 +113,7 @@ impl LostChange {
             // The cluster repeats this bookkeeping by itself.
             | Kind::CommitMove
             | Kind::AppendCopies
+            | Kind::CopyPoint
             | Kind::ConfirmCondemned
             | Kind::ForgetObjects
             | Kind::ReportJob

@@ -103,7 +103,10 @@ pub use merge::{
     PlanMerge, PlannedCompaction, PlannedExtent, PlannedTransactions, PlannedWork, PurgeBacklog,
     PurgeProgress, TopicLayout,
 };
-pub use mirrors::{COPIED_OFFSET_EPOCH, LINK_JOB_KIND, LinkHealth, MirrorConfigs, MirrorPosition};
+pub use mirrors::{
+    COPIED_OFFSET_EPOCH, LINK_JOB_KIND, LINK_PART_SEPARATOR, LinkHealth, MirrorConfigs,
+    MirrorPosition,
+};
 pub use objects::ObjectCommits;
 pub use offsets_topic::{
     OFFSETS_PER_MS, OFFSETS_TOPIC_ID, OFFSETS_TOPIC_PARTITIONS, OFFSETS_TOPIC_READS_MAX,

@@ -11,6 +11,10 @@ use crate::PartitionBounds;
 /// The kind of the stored job of a link.
 pub const LINK_JOB_KIND: &str = "link";
 
+/// A link that is spread over several brokers has further jobs of that kind. Each has the link's name, this character and
+/// a number. No name of a link has the character.
+pub const LINK_PART_SEPARATOR: char = '/';
+
 /// The leader epoch of a committed offset that a link has copied. No record of Ottla has it.
 pub const COPIED_OFFSET_EPOCH: i32 = 0;
 
@@ -32,8 +36,13 @@ impl MirrorConfigs {
     pub const SWITCHED_AT: &str = "ottla.mirror.switched.at";
     /// The context of the registry into which the link copies the schemas of its records. A dot alone is the default one.
     pub const SCHEMAS: &str = "ottla.mirror.schemas";
+    /// One more than the number that the source's topic has, where a topic without one has 0. Of two topics that have each
+    /// mirrored the other, the one with the higher number was switched last.
+    pub const GENERATION: &str = "ottla.mirror.generation";
+    /// `true` once the mirror of an Ottla has met a transaction. Only the link's own job copies it then.
+    pub const TRANSACTIONAL: &str = "ottla.mirror.transactional";
     /// All of them.
-    pub const ALL: [&str; 7] = [
+    pub const ALL: [&str; 9] = [
         Self::LINK,
         Self::SOURCE,
         Self::STOPPED,
@@ -41,6 +50,8 @@ impl MirrorConfigs {
         Self::FORMER_LINK,
         Self::SWITCHED_AT,
         Self::SCHEMAS,
+        Self::GENERATION,
+        Self::TRANSACTIONAL,
     ];
 
     /// The offsets of [`Self::SWITCHED_AT`].

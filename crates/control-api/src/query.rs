@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
 use ottla_format::cut::OffsetsAtOnce;
+use ottla_format::point::{ClusterPoint, PointQuery};
 use ottla_format::wire_value::{TypedRequest, wire_messages, wire_replies};
 use ottla_model::{
     AppliedIndex, BrokerAuthor, BrokerId, FeatureLevel, GroupId, JobId, ObjectId, ObjectName,
@@ -332,6 +333,9 @@ crate::query_rows::declare_queries! {
 
     /// A node's offer to run stored jobs. Changes only the leader's memory.
     72 ReportJobHost(report: JobHostReport) as report_job_host -> JobHosts;
+
+    /// A page of the present point.
+    77 Point(query: PointQuery) as point -> Point;
 }
 
 wire_replies! {
@@ -462,4 +466,6 @@ wire_replies! {
     59 ExtentPages(pages: ExtentPages);
     /// To [`Query::ReportJobHost`].
     60 JobHosts(hosts: JobHosts);
+    /// To [`Query::Point`]; `None`: it is too large.
+    77 Point(page: Option<ClusterPoint>);
 }

@@ -122,6 +122,9 @@ pub const STREAMS_GROUPS_FROM: FeatureLevel = FeatureLevel(15);
 /// From this level on, links can mirror topics.
 pub const MIRRORS_FROM: FeatureLevel = FeatureLevel(15);
 
+/// From this level on, a cluster tells its [points](crate::point) to the links of others.
+pub const POINTS_FROM: FeatureLevel = FeatureLevel(16);
+
 /// From this level on, an operator can end all logins of a user.
 pub const REVOCATIONS_FROM: FeatureLevel = FeatureLevel(15);
 

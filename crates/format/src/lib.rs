@@ -33,6 +33,7 @@ pub mod marker;
 pub mod node_identity;
 pub mod object;
 pub mod owned;
+pub mod point;
 pub mod raft_entry;
 pub mod raft_log;
 pub mod registry_document;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_control_api::{AuthorSource, CallError, OpError, ProducerIdAllocation};
 use ottla_env::{Random, compiled_once};
 use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences, SkippedSequences};
-use ottla_model::ProducerId;
+use ottla_model::{LeaderEpoch, ProducerId};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -47,14 +47,16 @@ pub(crate) struct ProducerIds {
 struct ProducerIdBlock {
     unused: Range<i64>,
     allocated: Instant,
+    leader_epoch: LeaderEpoch,
 }
 
 impl ProducerIdBlock {
     /// The next id. The control plane knows that a producer is new by the age of its block; therefore
-    /// the rest of an old one is not used.
-    fn next(&mut self, now: Instant) -> Option<i64> {
+    /// the rest of an old one is not used. Neither is a block from before a switch of mirrors, which raises the
+    /// leader epoch: the producers of the other cluster may have its ids.
+    fn next(&mut self, now: Instant, leader_epoch: LeaderEpoch) -> Option<i64> {
         let is_young = now < self.allocated + limits::PRODUCER_ID_BLOCK_LIFE;
-        if is_young { self.unused.next() } else { None }
+        if is_young && leader_epoch == self.leader_epoch { self.unused.next() } else { None }
     }
 }
 
@@ -68,15 +70,15 @@ impl ProducerIds {
         Self { control, author, random, block: Mutex::default() }
     }
 
-    /// An id that no other producer has or will get.
+    /// An id that no other producer has or will get. `leader_epoch` is that of this broker's view.
     #[compiled_once]
-    pub async fn next(&self) -> Result<ProducerId, ProducerIdError> {
+    pub async fn next(&self, leader_epoch: LeaderEpoch) -> Result<ProducerId, ProducerIdError> {
         let Ok(mut block) = timeout(limits::CHANGE_WAIT_MAX, self.block.lock()).await else {
             let reason = "another request waits for producer ids, without a reply";
             return Err(CallError::Unavailable(reason.to_owned()).into());
         };
         let now = Instant::now();
-        if let Some(id) = block.as_mut().and_then(|block| block.next(now)) {
+        if let Some(id) = block.as_mut().and_then(|block| block.next(now, leader_epoch)) {
             return Ok(ProducerId(id));
         }
         let deadline = now + limits::CHANGE_WAIT_MAX;
@@ -86,7 +88,11 @@ impl ProducerIds {
         };
         let first = retry(&self.random, deadline, allocate).await?;
         let end = first.0.saturating_add(limits::PRODUCER_ID_BLOCK.into());
-        *block = Some(ProducerIdBlock { unused: first.0.saturating_add(1)..end, allocated: now });
+        *block = Some(ProducerIdBlock {
+            unused: first.0.saturating_add(1)..end,
+            allocated: now,
+            leader_epoch,
+        });
         Ok(first)
     }
 

@@ -70,6 +70,7 @@ pub mod load;
 pub mod merge_plan;
 pub mod namespace_usage;
 mod offsets_topic;
+mod points;
 pub mod queries;
 pub mod records;
 pub mod retention;

@@ -18,7 +18,7 @@ use ottla_model::{
 };
 
 use super::State;
-use super::semantics::{FULL_OFFSETS_TOPIC_FROM, PRODUCER_IDS_SKIPPED};
+use super::semantics::{FULL_OFFSETS_TOPIC_FROM, PRODUCER_ID_BAND, PRODUCER_IDS_SKIPPED};
 use crate::limits::OLD_OFFSETS_MAX;
 
 /// Whether the answer walks over much of the state. A server computes it off the threads that serve.
@@ -41,6 +41,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::CrowdedTables
             | Query::CutOffsets(_)
             | Query::MirrorPositions(_)
+            | Query::Point(_)
             | Query::TableLanes
             | Query::StorageCharges(_)
             | Query::ShareProgress(..)
@@ -153,6 +154,7 @@ impl State {
             Query::CutOffsets(topics) => {
                 QueryResult::CutOffsets(self.offsets_at_once(topics.as_deref()))
             }
+            Query::Point(query) => QueryResult::Point(self.point(query)),
             Query::TableLanes => QueryResult::TableLanes(self.table_lanes()),
             Query::StorageCharges(_) => QueryResult::StorageCharges(self.storage_charges()),
             Query::Jobs => QueryResult::Jobs(self.job_summaries()),
@@ -367,7 +369,8 @@ impl State {
 
     /// How often entries were given up: each time skips more producer ids than are ever assigned.
     pub fn accepted_losses(&self) -> u32 {
-        let losses = self.tracker.counters.next_producer_id.0 / PRODUCER_IDS_SKIPPED;
+        let losses =
+            self.tracker.counters.next_producer_id.0 % PRODUCER_ID_BAND / PRODUCER_IDS_SKIPPED;
         u32::try_from(losses).unwrap_or_default()
     }
 

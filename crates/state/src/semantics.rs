@@ -109,6 +109,17 @@ pub const GROUP_OFFSETS_EXPIRED_MAX: u64 = 10_000;
 /// and few enough for two billion losses.
 pub const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
 
+/// From this level on, a cluster with mirrors has producer ids of its own, a switch forgets the producers of its topic, and
+/// a reversal lets all offsets of groups follow the new source.
+pub const SAFE_SWITCHES_FROM: FeatureLevel = FeatureLevel(16);
+
+/// The width of a band of producer ids. Every cluster begins in the first one, and moves to another with its first mirror.
+/// The place in the band tells the number of losses.
+pub const PRODUCER_ID_BAND: i64 = 1 << 52;
+
+/// The bands to which a cluster can move.
+pub const OWN_PRODUCER_ID_BANDS: i64 = 1_023;
+
 /// From this level on, an accepted loss keeps the transactional ids, and fences their producers.
 pub const LOSS_FENCES_PRODUCERS_FROM: FeatureLevel = FeatureLevel(15);
 

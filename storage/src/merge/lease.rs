@@ -76,7 +76,7 @@ impl MergeLease {
     }
 
     /// The number of the next object. No two objects of a lease have the same one.
-    pub(super) fn take_output(&mut self) -> JobOutput {
+    pub fn take_output(&mut self) -> JobOutput {
         let output = self.next;
         self.next = JobOutput(output.0.saturating_add(1));
         output

@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_model::{GroupId, LeaderEpoch, Offset, PartitionId, ProducerId, TopicId, TopicName};
+use ottla_model::{
+    GroupId, JobId, JobOutput, LeaderEpoch, LeaseEpoch, Offset, PartitionId, ProducerId, TopicId,
+    TopicName,
+};
 
 use super::field::{CommandField, ListedField};
 use super::texts::{TextCheck, check_text};
+use super::{AppendCopies, DocumentChange, DocumentWrite};
 use crate::codec::{ByteReader, Result};
 use crate::limits::{CONFIG_VALUE_BYTES_MAX, JOB_NAME_BYTES_MAX, OFFSET_METADATA_BYTES_MAX};
 use crate::wire_value::{WireValue, wire_enum, wire_struct};
@@ -64,6 +68,76 @@ pub struct CopiedGroup {
 }
 
 wire_struct!(CopiedGroup { group, offsets });
+
+/// See [`CommandBody::CopyPoint`](super::CommandBody::CopyPoint).
+#[derive(Clone, Debug, PartialEq)]
+pub struct CopyPoint {
+    /// The records, or their absence.
+    pub records: PointRecords,
+    /// The offsets of groups.
+    pub groups: Vec<CopiedGroup>,
+    /// The changes of the link's documents.
+    pub documents: Vec<DocumentWrite>,
+    /// Whether the mirrors then have exactly the transactions of the stored point.
+    pub is_exact: bool,
+}
+
+/// The output of a link's lease that a [`CopyPoint`] decides. Its number keeps a late copy of the command from applying.
+#[derive(Clone, Debug, PartialEq)]
+pub enum PointRecords {
+    /// An object. Boxed, so that no other command grows.
+    Object(Box<AppendCopies>),
+    /// A number under which no object is written.
+    Empty {
+        /// The link.
+        job: JobId,
+        /// Its lease.
+        lease: LeaseEpoch,
+        /// The number.
+        output: JobOutput,
+    },
+}
+
+/// `has object flag · the fields of AppendCopies, or job, lease and output · groups · documents · is exact flag`
+impl CommandField for CopyPoint {
+    fn encode(&self, out: &mut Vec<u8>) {
+        matches!(self.records, PointRecords::Object(_)).put(out);
+        match &self.records {
+            PointRecords::Object(append) => append.encode(out),
+            PointRecords::Empty { job, lease, output } => {
+                job.put(out);
+                lease.put(out);
+                output.put(out);
+            }
+        }
+        self.groups.put(out);
+        self.documents.put(out);
+        self.is_exact.put(out);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        const WHAT: &str = "copied point";
+        let records = match bool::read(r, WHAT)? {
+            true => PointRecords::Object(Box::new(AppendCopies::decode(r, version)?)),
+            false => PointRecords::Empty {
+                job: WireValue::read(r, WHAT)?,
+                lease: WireValue::read(r, WHAT)?,
+                output: WireValue::read(r, WHAT)?,
+            },
+        };
+        Ok(Self {
+            records,
+            groups: WireValue::read(r, WHAT)?,
+            documents: WireValue::read(r, WHAT)?,
+            is_exact: WireValue::read(r, WHAT)?,
+        })
+    }
+
+    fn check_texts(&self) -> TextCheck {
+        self.groups.iter().try_for_each(CopiedGroup::check_texts)?;
+        DocumentChange { conditions: Vec::new(), writes: self.documents.clone() }.check_texts()
+    }
+}
 
 /// Makes a writable topic the mirror of the topic that once mirrored it.
 #[derive(Clone, Debug, PartialEq, Eq)]

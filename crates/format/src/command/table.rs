@@ -31,13 +31,13 @@ use super::{
     AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
     AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeOwned, ChangeTopicConfigs,
     CommitInline, CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets,
-    CompactedPartition, CopiedPartition, CreatePartitions, CreatePartitionsRefusal, CreateTopic,
-    CreateTopicRefusal, DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal, EndSession,
-    EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange,
-    JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange, MirrorRefusal,
-    ObjectOutcome, OpenedList, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup, RegisterBroker,
-    RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult, SkippedSequences,
-    StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
+    CompactedPartition, CopiedPartition, CopyPoint, CreatePartitions, CreatePartitionsRefusal,
+    CreateTopic, CreateTopicRefusal, DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal,
+    EndSession, EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions,
+    JobChange, JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome, MirrorChange,
+    MirrorRefusal, ObjectOutcome, OpenedList, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup,
+    RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult,
+    SkippedSequences, StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -335,6 +335,9 @@ commands! {
     /// Notes that all present records of these partitions have arrived by now. A repetition without new records changes
     /// nothing.
     63 MarkArrivals(partitions: Vec<PartitionId>) as mark_arrivals -> Done, levels [16];
+
+    /// Stores the offsets of groups and the documents of a link, together with the records that complete a point of its source.
+    64 CopyPoint(command: CopyPoint) as copy_point -> CopiesAppended, levels [16];
 }
 
 wire_replies! {

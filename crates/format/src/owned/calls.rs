@@ -9,6 +9,7 @@ use super::{OwnedChange, OwnedDocuments, OwnedVersion, OwnerQuery, OwnerSummary}
 use crate::codec::{ByteReader, DecodeError, Result};
 use crate::command::OwnedReceipt;
 use crate::limits::OWNED_CHANGE_BYTES_MAX;
+use crate::point::{ClusterPoint, PointQuery};
 use crate::wire_value::{WireValue, wire_messages};
 
 /// The longest call: the largest change, with the lengths of its parts.
@@ -49,6 +50,8 @@ wire_messages! {
     4 List(query: OwnerQuery);
     /// Removes all documents and holds of an id.
     5 Delete(id: String);
+    /// Reads a page of the cluster's present point.
+    6 ReadPoint(query: PointQuery);
 }
 
 wire_messages! {
@@ -65,6 +68,8 @@ wire_messages! {
     4 Listed(owners: Vec<OwnerSummary>);
     /// The id owns nothing any more.
     5 Deleted;
+    /// `None`: the cluster offers no points to this caller.
+    6 Point(page: Option<ClusterPoint>);
 }
 
 impl OwnedCall {

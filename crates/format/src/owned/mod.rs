@@ -9,6 +9,7 @@
 //! | `stored` | their keys among all documents, and the head of an id |
 //! | `pipeline_names` | the names under which a pipeline owns documents, topics and groups |
 //! | `report` | the status that a relay or an endpoint of steps stores among them |
+//! | `topic_ids` | the replacement of topic ids in them, in a switch of mirrors |
 //! | `calls` | the messages of the private Kafka API |
 
 mod calls;
@@ -17,6 +18,7 @@ mod report;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod topic_ids;
 
 use std::sync::Arc;
 
@@ -27,6 +29,7 @@ pub use self::calls::{OwnedAnswer, OwnedCall};
 pub use self::pipeline_names::{PIPELINE_KIND, PipelineNames};
 pub use self::report::{ProgressUnit, WorkerReport};
 pub use self::stored::{OwnerHead, OwnerKeys};
+pub use self::topic_ids::{NewTopicIds, with_topic_ids};
 pub use crate::command::{DocumentWrite, OwnedChange, OwnedHold, OwnedReceipt, OwnedVersion};
 pub use crate::state::DocumentEntry;
 use crate::wire_value::wire_struct;

@@ -14,6 +14,10 @@ const ENGINE_SUFFIX: &str = ".engine";
 pub struct PipelineNames<'a>(pub &'a str);
 
 impl<'a> PipelineNames<'a> {
+    /// The configs of a stage's share group, with which it gets each committed task.
+    pub const QUEUE_CONFIGS: &'static [(&'static str, &'static str)] =
+        &[("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed")];
+
     /// The pipeline that a topic or a group would belong to, by its name.
     pub fn of_resource(name: &'a str) -> Option<Self> {
         Some(Self(name.strip_prefix(PREFIX)?.split_once('.')?.0))

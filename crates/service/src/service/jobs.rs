@@ -64,7 +64,7 @@ impl Service {
         Ok(self.context.control.ask(queries::jobs()).await?)
     }
 
-    async fn change_job(
+    pub(super) async fn change_job(
         &self,
         caller: &Caller,
         action: &'static str,

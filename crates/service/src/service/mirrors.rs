@@ -12,16 +12,16 @@ use ottla_authorizer::AccessDecision;
 use ottla_control_api::topic_configs::{self, TopicConfig};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{
-    CallError, JobStatus, LINK_JOB_KIND, MirrorConfigs, MirrorPosition, OpError,
-    TopicCommands as _, TypedCalls as _, commands, queries, retry,
+    CallError, JobStatus, LINK_JOB_KIND, LINK_PART_SEPARATOR, MirrorConfigs, MirrorPosition,
+    OpError, SHARE_PAGE, TopicCommands as _, TypedCalls as _, commands, queries, retry,
 };
 use ottla_format::command::{
     AppendCopies, ChangeTopicConfigs, CreatePartitions, CreateTopic, Fenced, MirrorChange,
-    MirrorRefusal,
+    MirrorRefusal, PartitionTrim,
 };
 use ottla_format::feature_level::{FeatureLevel, MIRRORS_FROM};
 use ottla_model::{
-    AclOperation, JobId, LEADER_EPOCH, LeaderEpoch, NamespaceName, Offset, PartitionId,
+    AclOperation, GroupId, JobId, LEADER_EPOCH, LeaderEpoch, NamespaceName, Offset, PartitionId,
     ResourceType, TopicId, TopicName,
 };
 use ottla_storage::read::{FetchParams, FetchPartition, FetchedPartition, IsolationLevel};
@@ -65,6 +65,11 @@ impl MirrorService {
     /// The service without ACLs, and the caller for it.
     pub fn unrestricted(&self) -> (&Service, &Caller) {
         (&self.service, &self.caller)
+    }
+
+    /// Whether this cluster checks ACLs.
+    pub fn has_authorizer(&self) -> bool {
+        self.guarded.acls_version().is_some()
     }
 
     /// Fails if an ACL denies the caller an operation on a topic.
@@ -122,15 +127,99 @@ impl MirrorService {
 
     /// The jobs of all links, or of the one with this name.
     pub async fn links(&self, name: Option<&str>) -> Result<Vec<(JobId, JobStatus)>, ServiceError> {
-        let mut links = Vec::new();
+        self.jobs(|job| !job.contains(LINK_PART_SEPARATOR) && name.is_none_or(|name| job == name))
+            .await
+    }
+
+    /// The further jobs of a link that is spread over several brokers.
+    pub async fn parts(&self, link: &str) -> Result<Vec<(JobId, JobStatus)>, ServiceError> {
+        self.jobs(|job| job.split_once(LINK_PART_SEPARATOR).is_some_and(|(name, _)| name == link))
+            .await
+    }
+
+    async fn jobs(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<(JobId, JobStatus)>, ServiceError> {
+        let mut jobs = Vec::new();
         for listed in self.service.stored_jobs().await? {
-            if *listed.kind == *LINK_JOB_KIND && name.is_none_or(|name| *listed.name == *name) {
+            if *listed.kind == *LINK_JOB_KIND && is_wanted(&listed.name) {
                 let status =
                     self.call(|| self.service.context.control.ask(queries::job(listed.job)));
-                links.extend(status.await?.map(|status| (listed.job, status)));
+                jobs.extend(status.await?.map(|status| (listed.job, status)));
             }
         }
-        Ok(links)
+        Ok(jobs)
+    }
+
+    /// The number of brokers that can run a part of a link.
+    pub fn broker_count(&self) -> usize {
+        let brokers = self.service.context.view.brokers();
+        brokers.iter().filter(|broker| broker.profile.serves_clients() && !broker.draining).count()
+    }
+
+    /// The offsets that a group has committed here, among some partitions.
+    pub async fn group_offsets(
+        &self,
+        group: &GroupId,
+        partitions: Vec<PartitionId>,
+    ) -> Result<BTreeMap<PartitionId, Offset>, ServiceError> {
+        let query = || self.service.context.control.group_offsets(group, partitions.clone());
+        Ok(self
+            .call(query)
+            .await?
+            .into_iter()
+            .map(|(id, committed)| (id, committed.offset))
+            .collect())
+    }
+
+    /// The partitions of a topic in which key compaction may have removed records.
+    pub async fn compacted_partitions(&self, topic: &TopicInfo) -> Result<Vec<bool>, ServiceError> {
+        let query = || self.service.context.control.ask(queries::topic_cleanup(topic.id));
+        let partitions = self.call(query).await?.into_iter();
+        let is_compacted = partitions.map(|partition| {
+            topic.settings.keys_required
+                || partition.clean_until.is_some_and(|until| until > partition.bounds.log_start)
+        });
+        Ok(is_compacted.collect())
+    }
+
+    /// Whether a partition is still a mirror, as far as this broker knows.
+    fn is_mirror(&self, partition: PartitionId) -> bool {
+        self.service
+            .context
+            .view
+            .topic(partition.topic)
+            .is_some_and(|topic| topic.settings.is_mirrored)
+    }
+
+    /// Moves the log starts of mirrors forward.
+    pub async fn trim(&self, mut trims: Vec<PartitionTrim>) -> Result<(), ServiceError> {
+        trims.retain(|trim| self.is_mirror(trim.partition));
+        for trim in &trims {
+            if let Some(topic) = self.service.context.view.topic(trim.partition.topic) {
+                self.check_not_denied(AclOperation::Delete, &topic.name)?;
+            }
+        }
+        if !trims.is_empty() {
+            self.call(|| self.service.context.control.trim_partitions(trims.clone())).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores start offsets of a share group in mirrors. `replaces` needs a group without members. Without it, only
+    /// partitions that have no start offset get one.
+    pub async fn copy_share_starts(
+        &self,
+        group: &GroupId,
+        mut starts: Vec<(PartitionId, Offset)>,
+        replaces: bool,
+    ) -> Result<(), ServiceError> {
+        starts.retain(|(partition, _)| self.is_mirror(*partition));
+        for page in starts.chunks(SHARE_PAGE) {
+            Box::pin(self.service.copy_share_starts(group, page.to_vec(), replaces)).await?;
+        }
+        Ok(())
     }
 
     /// The topics of `default`, as of this call or later.
@@ -223,18 +312,29 @@ impl MirrorService {
         topic: &TopicInfo,
         values: BTreeMap<String, String>,
     ) -> Result<(), ServiceError> {
+        let changes = values.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        self.change_configs(topic, changes).await
+    }
+
+    /// The same for a change that can also remove configs.
+    pub async fn change_configs(
+        &self,
+        topic: &TopicInfo,
+        values: BTreeMap<String, Option<String>>,
+    ) -> Result<(), ServiceError> {
         if values.keys().any(|name| !MirrorConfigs::ALL.contains(&name.as_str())) {
             self.check_not_denied(AclOperation::AlterConfigs, &topic.name)?;
         }
         let link = topic.configs.get(MirrorConfigs::LINK).cloned();
         let mut change = TopicChange {
-            changes: values.iter().map(|(name, new)| (name.clone(), Some(new.clone()))).collect(),
+            changes: values.clone(),
             expected: [(MirrorConfigs::LINK.to_owned(), link)].into(),
         };
         Box::pin(self.guarded.own_topic_change(&self.caller, topic, &mut change)).await?;
         let access = self.service.access(&self.caller);
         let entry = access.audit("AlterConfigs", ResourceType::Topic, topic.name.as_str());
-        let entry = entry.with_configs("configs", values.iter().map(|(key, new)| (key, Some(new))));
+        let entry =
+            entry.with_configs("configs", values.iter().map(|(key, new)| (key, new.as_ref())));
         let TopicChange { changes, expected } = change;
         let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
         let changed = self.service.control_for(&self.caller).change_configs(command).await;
@@ -307,7 +407,7 @@ impl MirrorService {
     }
 
     /// Repeats a call while the control plane has no leader.
-    async fn call<T, F: Future<Output = Result<T, CallError>>>(
+    pub(super) async fn call<T, F: Future<Output = Result<T, CallError>>>(
         &self,
         call: impl FnMut() -> F,
     ) -> Result<T, CallError> {

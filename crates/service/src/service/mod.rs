@@ -89,6 +89,7 @@ mod owned;
 mod owned_jobs;
 mod owners;
 mod pipeline_guards;
+mod points;
 mod produce;
 mod quotas;
 pub mod repeated;

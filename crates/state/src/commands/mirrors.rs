@@ -4,6 +4,9 @@
 //! makes a later write look like a duplicate. Its open transactions have no transactional id and no deadline: they end with
 //! a copied marker, or with the switch.
 //!
+//! A producer that keeps running through a switch brings its id and its sequences along. So a cluster with mirrors assigns
+//! ids from a range that follows from its own id, and a switched topic takes any sequence of an earlier producer.
+//!
 //! A reversal never moves an offset back under the same topic id (I-ONE, I-FWD). It deletes the topic, and divides its extents
 //! between two new ones. The extent that holds a common end goes to the saved records, and the link copies its first part again.
 //! The aliases and the offsets of consumer groups pass to the common part.
@@ -11,21 +14,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_control_api::topic_configs::GrowthPolicy;
 use ottla_control_api::view::{Change, TopicInfo};
-use ottla_control_api::{COPIED_OFFSET_EPOCH, MirrorConfigs, MirrorPosition};
+use ottla_control_api::{COPIED_OFFSET_EPOCH, LINK_PART_SEPARATOR, MirrorConfigs, MirrorPosition};
 use ottla_format::command::{
-    AliasEntry, AppendCopies, CommittedOffset, CopiedGroup, Fenced, GroupKind, MirrorChange,
-    MirrorRefusal, SecurityEntry, TopicReversal, check_topic_configs,
+    AliasEntry, AppendCopies, CommittedOffset, CopiedGroup, CopyPoint, DocumentChange,
+    DocumentWrite, Fenced, GroupKind, MirrorChange, MirrorRefusal, PointRecords, SecurityEntry,
+    TopicReversal, check_topic_configs,
 };
+use ottla_format::point::exact_point_key;
 use ottla_format::state::{ExtentEntry, ObjectEntry, ObjectStatus};
 use ottla_model::{
-    GroupNumber, ObjectId, ObjectName, Offset, PartitionId, ProducerEpoch, ProducerIdAndEpoch,
-    TimestampMs, TopicId,
+    GroupNumber, ObjectId, ObjectName, Offset, PartitionId, ProducerEpoch, ProducerId,
+    ProducerIdAndEpoch, TimestampMs, TopicId,
 };
 
 use super::partitions::{entry, refer};
 use crate::State;
+use crate::semantics::{
+    OWN_PRODUCER_ID_BANDS, PRODUCER_ID_BAND, PRODUCER_IDS_SKIPPED, SAFE_SWITCHES_FROM,
+};
 use crate::tables::objects::dead_since;
 use crate::tables::released_extents::ReleasedExtents;
 use crate::tables::topics::Topic;
@@ -53,7 +62,8 @@ impl State {
     ) -> Result<bool, Fenced> {
         let AppendCopies { job, output, partitions } = append;
         self.check_lease(*job, output.lease)?;
-        let link = Arc::clone(&self.jobs.get(*job).ok_or(Fenced)?.definition.name);
+        let name = Arc::clone(&self.jobs.get(*job).ok_or(Fenced)?.definition.name);
+        let link = name.split(LINK_PART_SEPARATOR).next();
         let Some(nonce) = self.leases.decide_output(*job, output.output, &mut self.tracker) else {
             return Ok(false);
         };
@@ -73,7 +83,7 @@ impl State {
         for (run, terms) in runs.zip(partitions) {
             let id = terms.partition;
             let extents: Vec<ExtentEntry> = run.iter().map(|one| entry(one, number)).collect();
-            let is_mirrored = run[0].partition == id && self.link_of(id.topic) == Some(&link);
+            let is_mirrored = run[0].partition == id && self.link_of(id.topic) == link;
             let partition = self.topics.partition_mut(id).filter(|_| is_mirrored);
             if let Some(partition) = partition.filter(|one| one.accepts_copies(terms, &extents)) {
                 let aborted = partition.append_copies(terms, &extents, &mut self.tracker);
@@ -93,7 +103,65 @@ impl State {
         for (terms, extents) in appended {
             self.show_copies(terms.partition, terms.log_start, extents, changes);
         }
+        self.take_own_producer_ids(changes);
         Ok(is_whole)
+    }
+
+    /// The offsets and the documents follow only if all partitions take their records. Otherwise, and if the table of
+    /// documents is full, the stored point stays behind the records, and is no longer exact.
+    pub(super) fn copy_point(
+        &mut self,
+        command: &CopyPoint,
+        changes: &mut ViewChanges,
+    ) -> Result<bool, Fenced> {
+        let CopyPoint { records, groups, documents, is_exact } = command;
+        let (job, is_whole) = match records {
+            PointRecords::Object(append) => {
+                let next_object = self.tracker.counters.next_object;
+                let is_whole = self.append_copies(append, changes)?;
+                (append.job, (self.tracker.counters.next_object != next_object).then_some(is_whole))
+            }
+            PointRecords::Empty { job, lease, output } => {
+                self.check_lease(*job, *lease)?;
+                (*job, self.leases.decide_output(*job, *output, &mut self.tracker).map(|_| true))
+            }
+        };
+        let link = Arc::clone(&self.jobs.get(job).ok_or(Fenced)?.definition.name);
+        // A repetition, or a late copy.
+        let Some(is_whole) = is_whole else { return Ok(false) };
+        let exact = |is_exact: bool| DocumentWrite {
+            key: exact_point_key(&link),
+            value: is_exact.then(Bytes::new),
+        };
+        let mut write = |writes: Vec<DocumentWrite>| {
+            let change = DocumentChange { conditions: Vec::new(), writes };
+            self.change_documents(&change, changes).is_ok()
+        };
+        let is_stored = is_whole && write([&documents[..], &[exact(*is_exact)]].concat());
+        if !is_stored {
+            assert!(write(vec![exact(false)]), "a removal always fits");
+        }
+        if is_whole {
+            self.copy_offsets(&link, groups);
+        }
+        Ok(is_stored)
+    }
+
+    /// Continues the producer ids in this cluster's own range. Brokers drop their blocks of ids with the new leader epoch.
+    fn take_own_producer_ids(&mut self, changes: &mut ViewChanges) {
+        let next = self.tracker.counters.next_producer_id.0;
+        if self.feature_level() >= SAFE_SWITCHES_FROM && next < PRODUCER_ID_BAND {
+            let cluster = self.cluster().0;
+            let band = 1 + (cluster % OWN_PRODUCER_ID_BANDS as u128) as i64;
+            // The ids that losses have skipped stay skipped. Half of the distance to the next skip remains to be assigned.
+            let skipped = next - next % PRODUCER_IDS_SKIPPED;
+            let place = ((cluster >> 64) % (PRODUCER_IDS_SKIPPED / 2) as u128) as i64;
+            self.tracker.counters.next_producer_id =
+                ProducerId(band * PRODUCER_ID_BAND + skipped + place);
+            // Otherwise the skipped ids, which are those of other clusters, would have to begin with sequence 0.
+            self.producer_ids.time_lost(&mut self.tracker);
+            self.move_leaders(changes);
+        }
     }
 
     /// Moves the log start to that of the source, and notifies watchers of the extents that remain.
@@ -141,6 +209,7 @@ impl State {
             }
             MirrorChange::FollowEpoch(epoch) => self.follow_epoch(*epoch, changes),
         }
+        self.take_own_producer_ids(changes);
         Ok(())
     }
 
@@ -203,6 +272,10 @@ impl State {
             configs.remove(MirrorConfigs::SWITCHED_AT);
         }
         self.replace_topic_info(topic.info().with_configs(configs), changes);
+        if self.feature_level() >= SAFE_SWITCHES_FROM {
+            let next = self.tracker.counters.next_producer_id;
+            self.topics.forget_producers(id, next, &mut self.tracker);
+        }
         for (id, partition) in topic.partitions() {
             for (producer, _) in partition.ranges.open() {
                 let producer = ProducerIdAndEpoch { id: producer, epoch: ProducerEpoch(0) };
@@ -229,6 +302,9 @@ impl State {
         });
         if !has_surplus {
             self.replace_topic_info(mirrored, changes);
+            if self.feature_level() >= SAFE_SWITCHES_FROM {
+                self.mark_offsets_as_copied(reversal.topic);
+            }
             return Ok(());
         }
         let TopicReversal { new_id, saved_id, ref saved_name, .. } = *reversal;
@@ -248,7 +324,7 @@ impl State {
         self.abort_transactions(&open, changes);
         changes.forget_partitions_of(reversal.topic);
         let aliases = self.aliases_after(reversal);
-        let groups = self.offsets_after(reversal);
+        let groups = self.offsets_moved(reversal.topic, reversal.new_id);
         self.divide(mirrored, reversal, changes);
         for alias in aliases {
             // A namespace that is being deleted refuses it, and needs it no more.
@@ -270,15 +346,27 @@ impl State {
         moved.collect()
     }
 
-    /// The offsets in a topic, for its common part. The source lacks those of the groups that exist only here.
-    fn offsets_after(&self, reversal: &TopicReversal) -> Vec<CopiedGroup> {
-        let all = (reversal.topic, GroupNumber(0))..=(reversal.topic, GroupNumber(u64::MAX));
+    /// Lets the offsets in a topic go back to those of its source. The outputs of the records in between may have been cut.
+    fn mark_offsets_as_copied(&mut self, topic: TopicId) {
+        for CopiedGroup { group, offsets } in self.offsets_moved(topic, topic) {
+            let copied = offsets.into_iter().map(|(id, (offset, metadata))| {
+                (id, CommittedOffset { offset, leader_epoch: COPIED_OFFSET_EPOCH, metadata })
+            });
+            let copied: Vec<_> = copied.collect();
+            let copied: Vec<_> = copied.iter().collect();
+            self.groups.commit_offsets((&group, None), &copied, &mut self.tracker);
+        }
+    }
+
+    /// The offsets in a topic, under the id that it will have. The source lacks those of the groups that exist only here.
+    fn offsets_moved(&self, topic: TopicId, new_id: TopicId) -> Vec<CopiedGroup> {
+        let all = (topic, GroupNumber(0))..=(topic, GroupNumber(u64::MAX));
         let mut groups = Vec::new();
         for (_, number) in self.groups.by_topic.range(all) {
             let group = &self.groups.by_number[number];
-            let offsets = group.partitions_of(reversal.topic).map(|id| {
+            let offsets = group.partitions_of(topic).map(|id| {
                 let committed = &group.offsets[&id].committed;
-                let common = PartitionId { topic: reversal.new_id, ..id };
+                let common = PartitionId { topic: new_id, ..id };
                 (common, (committed.offset, Arc::clone(&committed.metadata)))
             });
             groups.push(CopiedGroup { group: group.entry.id.clone(), offsets: offsets.collect() });

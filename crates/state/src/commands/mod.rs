@@ -15,7 +15,7 @@
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents, move inline ones, mark arrivals |
 //! | `indexes` | commit and open index objects |
-//! | `mirrors` | append copied records, copy offsets of groups; switch and reverse mirrored topics |
+//! | `mirrors` | append copied records, copy offsets of groups and points; switch and reverse mirrored topics |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 //! | `growth` | the start of groups in the new partitions of a topic that grows with its load |
 //! | `namespaces` | change and delete namespaces; the rules for the entries of namespaces and for aliases |

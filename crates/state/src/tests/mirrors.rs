@@ -19,10 +19,14 @@ struct Linked {
 
 impl Linked {
     fn new() -> Self {
+        Self::at_level(15)
+    }
+
+    fn at_level(level: u16) -> Self {
         let mut fixture = Fixture::new();
-        fixture.apply(CommandBody::RegisterBroker(register_with_level(1, 13, 15)));
+        fixture.apply(CommandBody::RegisterBroker(register_with_level(1, 13, level)));
         fixture.author.epoch = BrokerEpoch(2);
-        fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(15) });
+        fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(level) });
         let configs = [(MirrorConfigs::LINK.to_owned(), "l".to_owned())].into();
         fixture.apply(CommandBody::CreateTopic(CreateTopic {
             configs,
@@ -41,11 +45,22 @@ impl Linked {
     /// Appends one extent. An edge is an offset, a producer, and the outcome of a marker.
     fn append(
         &mut self,
-        (partition, expected_end): (PartitionId, i64),
+        end: (PartitionId, i64),
         offsets: RangeInclusive<i64>,
         log_start: i64,
         edges: &[(i64, i64, Option<bool>)],
     ) -> Result<bool, Fenced> {
+        let append = self.object(end, offsets, log_start, edges);
+        self.commit(CommandBody::AppendCopies(append))
+    }
+
+    fn object(
+        &mut self,
+        (partition, expected_end): (PartitionId, i64),
+        offsets: RangeInclusive<i64>,
+        log_start: i64,
+        edges: &[(i64, i64, Option<bool>)],
+    ) -> AppendCopies {
         let extents =
             merged_pieces(partition, (Offset(*offsets.start()), Offset(*offsets.end())), 1);
         let output = CommitMerge {
@@ -69,11 +84,22 @@ impl Linked {
             log_start: Offset(log_start),
             transactions: transactions.collect(),
         }];
-        let reply = self.fixture.apply(CommandBody::AppendCopies(AppendCopies {
-            job: self.job,
-            output,
-            partitions,
-        }));
+        AppendCopies { job: self.job, output, partitions }
+    }
+
+    /// The end of the mirror, the offset of group `g`, the position in the link's document, and whether the point is exact.
+    fn point(&self) -> (i64, i64, u8, bool) {
+        let state = &self.fixture.state;
+        (
+            self.bounds(MIRROR)[2],
+            state.group_offsets(&"g".into(), None)[&MIRROR].offset.0,
+            state.documents.get("position").unwrap().value[0],
+            state.documents.get(&ottla_format::point::exact_point_key("l")).is_some(),
+        )
+    }
+
+    fn commit(&mut self, command: CommandBody) -> Result<bool, Fenced> {
+        let reply = self.fixture.apply(command);
         self.fixture.reload();
         let CommandReply::CopiesAppended(result) = reply else { panic!("{reply:?}") };
         result
@@ -99,6 +125,13 @@ impl Linked {
             saved_name: TopicName::new("saved").unwrap(),
         };
         self.change(MirrorChange::Reverse { link: "l".into(), reversal: reversal.into() });
+    }
+
+    fn new_producer(&mut self) -> i64 {
+        let allocate = AllocateProducerIds { author: self.fixture.author, count: 1 };
+        let next = self.fixture.state.tracker.counters.next_producer_id;
+        self.fixture.apply(CommandBody::AllocateProducerIds(allocate));
+        next.0
     }
 
     /// Log start, last stable offset and end.
@@ -232,4 +265,77 @@ pub(super) fn mirrors_log() -> Vec<Command> {
 #[test]
 fn a_failover_aborts_open_transactions_and_a_reversal_saves_the_surplus() {
     assert!(!mirrors_log().is_empty());
+}
+
+/// A failover, a reversal without surplus, and a failback, with a producer and a group that keep running.
+pub(super) fn failback_log() -> Vec<Command> {
+    let mut link = Linked::at_level(16);
+    let foreign = link.new_producer();
+    link.append((MIRROR, 0), 0..=9, 0, &[]).unwrap();
+    link.switch(Vec::new());
+    let own = link.new_producer();
+    assert!(own >= crate::semantics::PRODUCER_ID_BAND, "{own}");
+    assert_eq!(link.fixture.state.accepted_losses(), 0, "the same counter tells both");
+    for (id, sequence, offset) in [(foreign, 40, 10), (own, 0, 11)] {
+        let written = link.fixture.commit(vec![batch(MIRROR, 1, producer(id, 0, sequence))]);
+        assert_eq!(written, [appended(offset)]);
+    }
+    let committed = CommittedOffset { offset: Offset(9), leader_epoch: 1, metadata: "".into() };
+    let author = link.fixture.author;
+    let offsets = vec![(MIRROR, committed)];
+    let commit = CommitOffsets { author, group: "g".into(), fence: None, offsets };
+    link.fixture.apply(CommandBody::CommitOffsets(commit));
+
+    link.reverse(12);
+    assert_eq!(link.copy_offset(3), 3, "the new source has processed less");
+    link.append((MIRROR, 12), 12..=19, 0, &[]).unwrap();
+    link.switch(Vec::new());
+    for (id, sequence, offset) in [(foreign, 45, 20), (own, 5, 21)] {
+        let written = link.fixture.commit(vec![batch(MIRROR, 1, producer(id, 0, sequence))]);
+        assert_eq!(written, [appended(offset)], "it has written to the other site meanwhile");
+    }
+    link.fixture.log
+}
+
+#[test]
+fn producers_and_groups_continue_through_a_failover_and_a_failback() {
+    assert!(!failback_log().is_empty());
+}
+
+/// An exact point whose group and document are at a position.
+fn point_at(records: PointRecords, position: u8) -> CommandBody {
+    let write = DocumentWrite { key: "position".into(), value: Some(vec![position].into()) };
+    let groups = group_at(position.into());
+    CommandBody::CopyPoint(CopyPoint { records, groups, documents: vec![write], is_exact: true })
+}
+
+/// Points with and without records, their late copies, and a point whose records are refused.
+pub(super) fn points_log() -> Vec<Command> {
+    let mut link = Linked::at_level(16);
+    let first = point_at(PointRecords::Object(link.object((MIRROR, 0), 0..=9, 0, &[]).into()), 4);
+    assert_eq!(link.commit(first.clone()), Ok(true));
+    assert_eq!(link.point(), (10, 4, 4, true));
+    let mut empty = |position| {
+        link.fixture.output += 1;
+        let output = JobOutput(link.fixture.output - 1);
+        point_at(PointRecords::Empty { job: link.job, lease: link.lease, output }, position)
+    };
+    let [second, third] = [empty(6), empty(8)];
+    assert_eq!([&second, &third].map(|point| link.commit(point.clone())), [Ok(true); 2]);
+    assert_eq!([first, second].map(|late| link.commit(late)), [Ok(false); 2]);
+    assert_eq!(link.point(), (10, 8, 8, true));
+
+    let refused = link.object((MIRROR, 5), 5..=19, 0, &[]);
+    assert_eq!(link.commit(point_at(PointRecords::Object(refused.into()), 9)), Ok(false));
+    assert_eq!(link.point(), (10, 8, 8, false));
+    let late = link.object((MIRROR, 10), 10..=19, 0, &[]);
+    link.fixture.apply(CommandBody::ChangeJob(JobChange::Pause(link.job)));
+    assert_eq!(link.commit(point_at(PointRecords::Object(late.into()), 9)), Err(Fenced));
+    assert_eq!(link.point(), (10, 8, 8, false));
+    link.fixture.log
+}
+
+#[test]
+fn a_point_is_stored_together_with_its_records_or_not_at_all() {
+    assert!(!points_log().is_empty());
 }

@@ -16,7 +16,7 @@ use ottla_format::codec::put_bytes;
 use super::*;
 
 /// The number of the newest golden files. Raise it for new samples.
-const NEWEST: usize = 25;
+const NEWEST: usize = 26;
 
 /// Checks that the golden files of a name hold exactly the bytes of the samples.
 fn check_golden<M: TransportMessage + PartialEq + Debug>(name: &str, samples: &[M]) {

@@ -1,12 +1,21 @@
 //! Samples of the messages about mirrored topics.
 
-use ottla_format::command::{CommandReply, Fenced, MirrorRefusal};
-use ottla_model::{Offset, PartitionId, PartitionIndex, ProducerId, TimestampMs, TopicId};
+use ottla_format::command::{
+    CommandReply, CopiedGroup, Fenced, MirrorRefusal, OwnedHold, WorkOwner,
+};
+use ottla_format::point::{
+    ClusterPoint, OwnedJob, OwnerOrigin, OwnerOutline, PointOwner, PointQuery, PointTopic,
+    PointVersion,
+};
+use ottla_model::{
+    AppliedIndex, Offset, PartitionId, PartitionIndex, Principal, ProducerId, TimestampMs, TopicId,
+};
 
 use crate::{LinkHealth, MirrorPosition, PartitionBounds, Query, QueryResult};
 
 pub(super) fn queries() -> Vec<Query> {
-    vec![Query::MirrorPositions(vec![TopicId(7)])]
+    let point = PointQuery { known: point().version, after: "id".into() };
+    vec![Query::MirrorPositions(vec![TopicId(7)]), Query::Point(point)]
 }
 
 pub(super) fn results() -> Vec<QueryResult> {
@@ -20,7 +29,35 @@ pub(super) fn results() -> Vec<QueryResult> {
         last_timestamp: TimestampMs(1_000),
         open: vec![ProducerId(4)],
     };
-    vec![QueryResult::MirrorPositions(vec![position])]
+    vec![QueryResult::MirrorPositions(vec![position]), QueryResult::Point(Some(point()))]
+}
+
+fn point() -> ClusterPoint {
+    let topic = TopicId(7);
+    let owner = WorkOwner {
+        principal: Principal::user("ada"),
+        groups: [].into(),
+        host: "::1".into(),
+        is_stored_user: true,
+        revoked: None,
+    };
+    let outline = OwnerOutline {
+        kind: "pipeline".into(),
+        holds: vec![OwnedHold { topic, offsets: vec![Offset(2)] }],
+        job: Some(OwnedJob { owner, is_paused: true }),
+        origin: Some(OwnerOrigin { cluster: "c".into(), generation: 2 }),
+    };
+    let documents = Some(vec![("a".into(), Some("v".into())), ("b".into(), None)]);
+    let offsets = [(PartitionId { topic, index: PartitionIndex(0) }, (Offset(4), "m".into()))];
+    ClusterPoint {
+        version: PointVersion { applied: AppliedIndex(9), losses: 1 },
+        topics: vec![PointTopic { name: "t".into(), id: topic, ends: vec![Offset(5)] }],
+        groups: vec![CopiedGroup { group: "g".into(), offsets: offsets.into() }],
+        aliases: vec![("alias".into(), topic)],
+        owners: vec![PointOwner { id: "id".into(), outline, documents }],
+        next_page: Some("id".into()),
+        has_hidden_owners: true,
+    }
 }
 
 pub(super) fn replies() -> Vec<CommandReply> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ottla_control_api::ShareConfigs;
 use ottla_control_api::topic_configs::HOLD_MAX;
+use ottla_format::owned::PipelineNames;
 use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
 use ottla_service::records::{CommittedOffset, is_transient};
 use ottla_service::{
@@ -34,10 +34,6 @@ const RESULT_CONFIGS: TopicConfigs =
 
 /// Tasks, outputs and the history have the cluster's retention.
 const OTHER_CONFIGS: TopicConfigs = &[("cleanup.policy", "delete")];
-
-/// The configs of a share group with which it gets each committed task.
-const QUEUE_CONFIGS: TopicConfigs =
-    &[(ShareConfigs::OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
 
 /// A topic of a pipeline that does not exist, or has too few partitions.
 pub(super) struct OwnTopic {
@@ -189,7 +185,7 @@ async fn configure_queues(
 ) -> PipelineResult<()> {
     let mut changes = Vec::new();
     for name in groups {
-        let edits = QUEUE_CONFIGS.iter().map(|&(name, value)| ConfigEdit {
+        let edits = PipelineNames::QUEUE_CONFIGS.iter().map(|&(name, value)| ConfigEdit {
             name,
             kind,
             value: Some(value),

@@ -115,3 +115,18 @@ fn a_history_is_bounded() {
     assert_eq!(record.events.iter().flat_map(|event| &event.detail).count(), EVENT_DETAILS_MAX);
     assert!(encode(&record).len() < 4_000);
 }
+
+#[test]
+fn a_switch_replaces_the_topic_ids_in_the_progress() {
+    use ottla_format::owned::{PIPELINE_KIND, with_topic_ids};
+    let id = |number: u128| TopicId(number.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
+    let with_ids = |first: u128| {
+        let mut progress = progress();
+        progress.state_topic = id(first);
+        progress.source.topic = id(first + 1);
+        progress.stages[0].results.topic = id(first + 2);
+        encode(&progress)
+    };
+    let ids = (1..4).map(|old| (id(old), id(old + 10))).collect();
+    assert_eq!(with_topic_ids(PIPELINE_KIND, "progress", &with_ids(1), &ids), Some(with_ids(11)));
+}

@@ -53,3 +53,41 @@ fn the_keys_of_steps_sort_by_number() {
     assert_eq!(step_of_key(&step_key(300)), Some(300));
     assert_eq!(step_of_key(HEAD_KEY), None);
 }
+
+#[test]
+fn a_switch_replaces_the_topic_ids_also_if_that_changes_their_order() {
+    use ottla_format::owned::{STEP_INPUT_KIND, STEP_OUTPUT_KIND, with_topic_ids};
+    let documents = |first: TopicId, second: TopicId| {
+        let partition = |topic, index| PartitionId { topic, index: PartitionIndex(index) };
+        let run = |partition| StepRun { partition, offsets: 1..4, bytes: 999, tally: TALLY };
+        let partitions = [partition(first, 0), partition(second, 1), partition(first, 3)];
+        let step = RecordedStep {
+            ends: partitions.into_iter().zip(200..).collect(),
+            runs: partitions.map(run).into(),
+        };
+        let starts = |name: &str, id| {
+            (id, TopicStarts { name: name.into(), client_id: id, starts: vec![0, 700] })
+        };
+        let output = RangeTopic { name: "t".into(), id: first, client_id: first, partitions: 4 };
+        [
+            (STEP_INPUT_KIND, step_key(1), step.encode()),
+            (
+                STEP_INPUT_KIND,
+                TOPICS_KEY.into(),
+                InputTopics::from([starts("a", first), starts("b", second)]).encode(),
+            ),
+            (STEP_OUTPUT_KIND, TOPICS_KEY.into(), output.encode()),
+        ]
+    };
+    let ids = [(TopicId(1), TopicId(9)), (TopicId(2), TopicId(8))].into();
+    let before = documents(TopicId(1), TopicId(2));
+    for ((kind, key, value), (.., wanted)) in
+        before.into_iter().zip(documents(TopicId(9), TopicId(8)))
+    {
+        assert_eq!(with_topic_ids(kind, &key, &value.clone().into(), &ids), Some(wanted.into()));
+        assert_eq!(with_topic_ids(kind, &key, &value.clone().into(), &BTreeMap::new()), None);
+        for length in 0..value.len() {
+            assert_eq!(with_topic_ids(kind, &key, &value[..length].to_vec().into(), &ids), None);
+        }
+    }
+}

@@ -65,3 +65,21 @@ pub(super) fn samples() -> Vec<Command> {
             .collect(),
     )
 }
+
+pub(super) fn point_samples() -> Vec<Command> {
+    let Some(CommandBody::AppendCopies(append)) = samples().pop().map(|last| last.body) else {
+        panic!("the last sample is an append")
+    };
+    let offsets = [(append.partitions[0].partition, (Offset(505), "m".into()))].into();
+    let empty =
+        PointRecords::Empty { job: append.job, lease: append.output.lease, output: JobOutput(4) };
+    let with_object = CopyPoint {
+        records: PointRecords::Object(append.into()),
+        groups: vec![CopiedGroup { group: "g".into(), offsets }],
+        documents: vec![DocumentWrite { key: "k".into(), value: Some("v".into()) }],
+        is_exact: true,
+    };
+    let without =
+        CopyPoint { records: empty, groups: Vec::new(), documents: Vec::new(), is_exact: false };
+    timed(vec![CommandBody::CopyPoint(with_object), CommandBody::CopyPoint(without)])
+}

@@ -110,6 +110,7 @@ fn samples() -> Vec<Command> {
             topic: TopicId(0xa),
             index: PartitionIndex(3),
         }])]),
+        mirrors::point_samples(),
     ]
     .concat()
 }

@@ -327,7 +327,8 @@ impl Service {
     #[compiled_once]
     pub async fn new_producer_id(&self, caller: &Caller) -> Result<ProducerId, Kind> {
         self.authorize_producer(caller, None)?;
-        self.context.producers.ids.next().await.map_err(|error| Kind::of_producer_id(&error))
+        let id = self.context.producers.ids.next(self.context.view.leader_epoch()).await;
+        id.map_err(|error| Kind::of_producer_id(&error))
     }
 }
 

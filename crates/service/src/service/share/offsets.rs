@@ -280,6 +280,25 @@ impl Service {
         Ok(results.collect())
     }
 
+    /// Stores start offsets that a link has copied. Without `replaces`, only partitions without a start offset get one.
+    pub(in crate::service) async fn copy_share_starts(
+        &self,
+        group: &GroupId,
+        starts: Vec<(PartitionId, Offset)>,
+        replaces: bool,
+    ) -> Result<(), ServiceError> {
+        self.admit_share_start(group, starts.iter().map(|(id, _)| *id).collect()).await?;
+        let operation = match replaces {
+            true => ShareOperation::Reset(
+                starts.into_iter().map(|(id, start)| (id, Some(start))).collect(),
+            ),
+            false => ShareOperation::Start(starts),
+        };
+        let outcome = self.share.operate(group, operation).await.map_err(|_| UNAVAILABLE)??;
+        self.context.groups.release(group);
+        outcome.refused.into_iter().next().map_or(Ok(()), |(_, refusal)| Err(refusal.into()))
+    }
+
     async fn reset_starts(
         &self,
         caller: &Caller,

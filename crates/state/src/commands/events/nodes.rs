@@ -1,6 +1,6 @@
 //! The events of registered nodes, and of links.
 
-use ottla_control_api::LINK_JOB_KIND;
+use ottla_control_api::{LINK_JOB_KIND, LINK_PART_SEPARATOR};
 use ottla_format::event::{ClusterEvent, EventData};
 use ottla_format::state::{BrokerEntry, BrokerStatus, JobEntry};
 use ottla_model::{BrokerId, NamespaceName};
@@ -60,7 +60,8 @@ fn of_node(kind: &'static str, id: BrokerId, entry: &BrokerEntry) -> ClusterEven
 
 /// The specification of a link has the credentials of its source, so the event has only the name.
 fn push_link(kind: &'static str, job: &JobEntry, events: &mut PendingEvents) {
-    if *job.definition.kind == *LINK_JOB_KIND {
+    if *job.definition.kind == *LINK_JOB_KIND && !job.definition.name.contains(LINK_PART_SEPARATOR)
+    {
         let (namespace, name) = NamespaceName::split(&job.definition.name);
         let data = EventData::default().text("name", name);
         events.push(namespace, ClusterEvent::new(kind, "links", name, data));

@@ -267,6 +267,28 @@ impl Topics {
         tracker.replaced(key, Some(&before), &topic.entry());
     }
 
+    /// Forgets all producers of a topic. Those below `first_new_producer` may then continue with any sequence.
+    pub(crate) fn forget_producers(
+        &mut self,
+        id: TopicId,
+        first_new_producer: ProducerId,
+        tracker: &mut ChangeTracker,
+    ) {
+        let Some((topic, index)) = self.topic_mut(id) else { return };
+        let before = topic.entry();
+        topic.first_new_producer = first_new_producer;
+        tracker.replaced(StateKey::Topic(id), Some(&before), &topic.entry());
+        let used =
+            topic.partitions().filter(|(_, partition)| partition.producers.iter().next().is_some());
+        let used: Vec<PartitionId> = used.map(|(id, _)| id).collect();
+        for id in used {
+            let partition = topic.partition_mut(id.index).expect("it was just listed");
+            index.remove(id, partition);
+            partition.producers.expire(id, (TimestampMs(i64::MAX), usize::MAX), |_| false, tracker);
+            index.insert(id, partition, None);
+        }
+    }
+
     /// Deletes a topic with its partitions and producers. Returns the extents that its objects
     /// lose; `None` when it does not exist.
     pub(crate) fn delete(

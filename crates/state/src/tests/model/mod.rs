@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_format::command::*;
-use ottla_format::feature_level::FeatureLevel;
 use ottla_model::*;
 
 use crate::semantics::{
@@ -250,6 +249,7 @@ impl Model {
             | CommandBody::CountDowntime { .. }
             | CommandBody::ChangeDocuments(_)
             | CommandBody::AppendCopies(_)
+            | CommandBody::CopyPoint(_)
             | CommandBody::ChangeMirror(_)
             | CommandBody::ChangeJob(_)
             | CommandBody::FinishMerge(_)
