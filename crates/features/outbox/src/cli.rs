@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use ottla_cli_kit::args::NodeArgs;
+use ottla_cli_kit::args::{DURATION, NodeArgs, duration};
 use ottla_cli_kit::connection::context;
 use ottla_cli_kit::deadline::DEADLINE;
 use ottla_cli_kit::examples::Examples;
@@ -149,6 +149,10 @@ struct RelayFlags {
     /// Memory of the rows of one append. More is faster on a store with a high latency.
     #[arg(long, value_name = "SIZE", default_value = "2MiB", value_parser = parse_size)]
     batch_size: ByteSize,
+    /// Keep the WAL of relayed rows in the slot for this long, so that the relay can continue at a standby cluster whose
+    /// link lags by less.
+    #[arg(long, value_name = DURATION, value_parser = duration)]
+    keep_wal: Option<Duration>,
     #[command(flatten)]
     record: RecordColumnFlags,
 }
@@ -213,6 +217,7 @@ impl RelayFlags {
             deletes: self.delete,
             dead_letter_topic: self.dead_letter_topic.clone(),
             batch_bytes: self.batch_size.as_usize(),
+            kept_wal_time: self.keep_wal.unwrap_or_default(),
             start_timeout: DEADLINE.timeout().unwrap_or(START_TIMEOUT),
         })
     }

@@ -20,7 +20,7 @@
 //! | --- | --- |
 //! | `relay`, `status` | sessions and their repetition; the commands that only look |
 //! | `first_start`, `existing` | the slot, and the rows that are older than it |
-//! | `stream`, `decoder` | the loops of a session; its messages as records |
+//! | `stream`, `decoder`, `kept_wal` | the loops of a session; its messages as records; the delay of its confirmations |
 //! | `sink`, `refusals`, `report` | appends, dead letters, and the status that is stored with them |
 //! | `history`, `setup` | whether the database continues the stored position; the faults of its set-up |
 //! | `mapping`, `position`, `options` | a row as a record; values |
@@ -33,6 +33,7 @@ mod error;
 mod existing;
 mod first_start;
 mod history;
+mod kept_wal;
 mod limits;
 mod mapping;
 mod options;

@@ -38,6 +38,8 @@ pub struct RelayOptions {
     pub dead_letter_topic: Option<String>,
     /// The memory of the rows that wait for an append. As many are in flight meanwhile.
     pub batch_bytes: usize,
+    /// The time for which the slot keeps the WAL of relayed rows.
+    pub kept_wal_time: Duration,
     /// The time in which the database must answer at the start. Later outages have no bound.
     pub start_timeout: Duration,
 }
@@ -189,6 +191,7 @@ impl RelayOptions {
             deletes: false,
             dead_letter_topic: None,
             batch_bytes: 1 << 20,
+            kept_wal_time: Duration::ZERO,
             start_timeout: Duration::ZERO,
         }
     }

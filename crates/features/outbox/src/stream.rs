@@ -19,6 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::decoder::{DecodedRows, DeletionKeys, SlotDecoder};
 use crate::error::OutboxResult;
 use crate::history::{check_origin, origin_on};
+use crate::kept_wal::KeptWal;
 use crate::limits::{
     CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, RETAINED_WARNING_BYTES,
     SILENCE_MIN, STATUS_INTERVAL_MAX, UNDELETED_BYTES_MAX,
@@ -120,6 +121,7 @@ impl SlotSession<'_> {
         let mut ticks = interval(STATUS_INTERVAL_MAX.min(sender_timeout / 4));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut released = self.released.subscribe();
+        let mut kept = KeptWal::new(self.options.kept_wal_time);
         let mut heard = Instant::now();
         let has_room = |rows: &DecodedRows| {
             rows.bytes < self.options.batch_bytes && rows.fault.is_none() && !rows.is_last
@@ -136,7 +138,7 @@ impl SlotSession<'_> {
                 }
                 _ = released.changed() => {
                     let wal = *released.borrow_and_update();
-                    self.report(connection, wal.end, false).await?;
+                    self.report(connection, kept.release(wal.end), false).await?;
                     if wal.is_last {
                         return connection.close().await;
                     }
@@ -145,7 +147,7 @@ impl SlotSession<'_> {
                     if is_reading && heard.elapsed() > SILENCE_MIN.max(sender_timeout) {
                         return Err(connection.silence());
                     }
-                    let end = released.borrow().end;
+                    let end = kept.release(released.borrow().end);
                     self.report(connection, end, is_reading).await?;
                 }
                 () = until(&self.decoded, has_room), if !is_reading => {}
