@@ -1,12 +1,12 @@
 //! Directed scenarios: one for each rule against an operator's mistake or a half-broken node, and for what clients see.
 //!
-//! A scenario takes about a minute of a small cluster, and draws no faults. It must pass as it is. With its planted
+//! A scenario takes about a minute of a small cluster, and draws no faults. It must pass as it is. With each planted
 //! defect it must break the promise that its row names, at the first seed.
 //!
 //! A long run also runs them with its own seeds.
 //!
 //! `OTTLA_SIM_SCENARIO=name` selects one, and `OTTLA_SIM_SEED=n` another seed. `OTTLA_SIM_TRACE=file` writes the
-//! trace without the defect to that file, and the one with it to `file.defect`.
+//! trace without the defect to that file, and the one with it to `file.defect`. Further defects add their numbers.
 
 #![allow(clippy::print_stdout, reason = "the caller reads the findings")]
 
@@ -61,7 +61,7 @@ use crate::protocol::checker::Violation;
 
 /// The variable that selects a scenario by its name.
 pub(super) const SCENARIO: &str = "OTTLA_SIM_SCENARIO";
-/// The variable that plants the scenario's defect.
+/// The variable that plants a defect of the scenario, by its number from 1.
 const PLANTED: &str = "OTTLA_SIM_PLANTED";
 /// The variable whose value 0 leaves out the runs with planted defects.
 const RUNS_DEFECTS: &str = "OTTLA_SIM_DEFECTS";
@@ -228,7 +228,7 @@ fn named(name: &str) -> &'static Scenario {
 /// Runs a scenario in this process.
 pub(super) fn run_here(name: &str, seed: u64, trace: Trace) -> Result<Report, Violation> {
     let scenario = named(name);
-    let defect = scenario.defect.filter(|_| number(PLANTED).is_some());
+    let defect = number(PLANTED).and_then(|number| scenario.defects().nth(number as usize - 1));
     let mut world = World::directed(seed, (scenario.layout)(), trace, defect.map(|at| at.0));
     (scenario.run)(&mut world)?;
     Ok(world.report())
@@ -248,17 +248,37 @@ impl Scenario {
         command
     }
 
-    /// Runs it without its defect and with it, each in a process of its own.
+    /// Its defects, each with the promise that finds it.
+    fn defects(&self) -> impl Iterator<Item = (RuleDefect, &'static str)> {
+        self.defect.into_iter().chain(links::further_defects(self.name).iter().copied())
+    }
+
+    /// Runs it without a defect and with each one, in processes of their own.
     fn check(&self, seed: u64) -> Result<(), String> {
         let report = report_of(self.process(seed))?;
         println!("{}: passes in {} ms", self.name, report.simulated_ms());
-        let defect = self.defect.filter(|_| number(RUNS_DEFECTS) != Some(0));
-        let Some((defect, promise)) = defect else { return Ok(()) };
-        let mut planted = self.process(seed);
-        planted.env(PLANTED, "1");
-        if let Ok(trace) = std::env::var(TRACE) {
-            planted.env(TRACE, trace + ".defect");
+        if number(RUNS_DEFECTS) == Some(0) {
+            return Ok(());
         }
+        let mut failures = Vec::new();
+        for (number, (defect, promise)) in (1_u32..).zip(self.defects()) {
+            let mut planted = self.process(seed);
+            planted.env(PLANTED, number.to_string());
+            if let Ok(trace) = std::env::var(TRACE) {
+                let suffix = if number == 1 { String::new() } else { number.to_string() };
+                planted.env(TRACE, format!("{trace}.defect{suffix}"));
+            }
+            failures.extend(self.check_found(planted, defect, promise).err());
+        }
+        if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+    }
+
+    fn check_found(
+        &self,
+        planted: Command,
+        defect: RuleDefect,
+        promise: &str,
+    ) -> Result<(), String> {
         match report_of(planted) {
             Ok(_) => Err(format!("{defect:?} is not found")),
             Err(broken) if broken.contains(&format!(" {promise}: ")) => {

@@ -22,7 +22,7 @@ use ottla_format::command::{
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
-use super::links;
+use super::links::{self, SwitchDefect};
 use super::share::ShareDefect;
 use super::zone_cache::EarlierBrokersWatch;
 use super::{appends, classes, merges, transaction_defects};
@@ -192,6 +192,8 @@ pub enum RuleDefect {
     WholeBlocksRequested,
     /// A rule of share groups is missing.
     Share(ShareDefect),
+    /// A rule of the switches between two sites is missing.
+    Switch(SwitchDefect),
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -288,11 +290,12 @@ impl ControlPlane for BrokenRule {
                 let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
                 Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
             }
-            (RuleDefect::StaleCopierAccepted, CommandBody::AppendCopies(append)) => {
-                Box::pin(links::append_despite_fence(Arc::clone(&self.inner), append.clone()))
-            }
+            (
+                RuleDefect::StaleCopierAccepted,
+                CommandBody::AppendCopies(_) | CommandBody::CopyPoint(_),
+            ) => Box::pin(links::append_despite_fence(Arc::clone(&self.inner), command)),
             (RuleDefect::CopiedProducersRemembered, CommandBody::CommitObjects(commit)) => {
-                links::commit_with_copied_producers(&*self.inner, commit.clone())
+                links::commit_as_duplicates(&*self.inner, commit.clone())
             }
             (RuleDefect::ConditionsIgnored, CommandBody::ChangeDocuments(change)) => {
                 let change = DocumentChange { conditions: Vec::new(), ..change.clone() };
@@ -325,6 +328,7 @@ impl ControlPlane for BrokenRule {
             ) => super::pipelines::propose(&*self.inner, self.defect, change.clone()),
             (RuleDefect::EpochNotCarried, _) => self.inner.propose(command.open().1),
             (RuleDefect::Share(defect), _) => defect.propose(&*self.inner, command),
+            (RuleDefect::Switch(defect), _) => defect.propose(&self.inner, command),
             _ => transaction_defects::propose(&self.inner, self.defect, command),
         }
     }

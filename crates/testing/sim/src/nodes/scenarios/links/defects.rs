@@ -1,28 +1,149 @@
 //! The planted defects of links, at the control plane of the target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use ottla_control_api::{
-    AppliedCommand, CallError, CallFuture, ControlPlane, TypedCalls as _, queries,
+    AppliedCommand, CallError, CallFuture, ControlPlane, MirrorConfigs, TypedCalls as _, queries,
 };
 use ottla_format::command::{
-    AppendCopies, BatchOutcome, BatchRefusal, CommandBody, CommandReply, CommitObjects,
-    ObjectOutcome,
+    AppendCopies, BatchOutcome, BatchRefusal, ChangeTopicConfigs, CommandBody, CommandReply,
+    CommitObjects, CopiedGroup, CopyPoint, MirrorChange, ObjectOutcome, PointRecords,
 };
 use ottla_model::{JobOutput, Offset, ProducerId, TopicId};
 
 use crate::nodes::lock;
 
-/// The producers of the copied batches, from the switch on.
-pub(super) static COPIED_PRODUCERS: Mutex<BTreeSet<ProducerId>> = Mutex::new(BTreeSet::new());
+/// The facts that a scenario tells its defects, because no single control plane has them.
+pub(super) static FACTS: Mutex<SwitchFacts> = Mutex::new(SwitchFacts {
+    is_failback: false,
+    earlier_producers: BTreeSet::new(),
+    east_offsets: Vec::new(),
+    compacted_end: Offset::ZERO,
+});
+
+/// See [`FACTS`].
+pub(super) struct SwitchFacts {
+    /// Whether the reversal has begun.
+    pub is_failback: bool,
+    /// The producers that have written before the last switch.
+    pub earlier_producers: BTreeSet<ProducerId>,
+    /// The offsets that the east had at the cut, in the partitions of the site that switches next.
+    pub east_offsets: Vec<CopiedGroup>,
+    /// The end of the compacted partition at the failover.
+    pub compacted_end: Offset,
+}
+
+/// The defects of a failover, a reversal and a failback.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwitchDefect {
+    /// After a switch, a cluster issues the producer ids of its source again.
+    ProducerIdsShared,
+    /// After the failback, a topic expects the sequences that its producers had before the failover.
+    OldSequencesExpected,
+    /// A reversal keeps the start of a compacted partition.
+    CompactedPartitionKept,
+    /// A failover has the last offsets of the source, whatever the lag of the records.
+    OffsetsOvertakeRecords,
+    /// A reversal cuts the outputs, and does not move the offsets to the log start.
+    OffsetsNotRewound,
+    /// The old site keeps its own offsets where they are higher.
+    OffsetsOnlyMoveForward,
+    /// After the failback, a topic has the generation from before the failover.
+    GenerationNotRaised,
+}
+
+impl SwitchDefect {
+    /// Proposes a command, as the defect changes it.
+    pub fn propose(
+        self,
+        control: &Arc<dyn ControlPlane>,
+        command: CommandBody,
+    ) -> CallFuture<AppliedCommand> {
+        let is_failback = lock(&FACTS).is_failback;
+        match (self, command.content()) {
+            (Self::ProducerIdsShared, CommandBody::AllocateProducerIds(_)) => {
+                Box::pin(with_earlier_ids(control.propose(command)))
+            }
+            (Self::OldSequencesExpected, CommandBody::CommitObjects(commit)) if is_failback => {
+                let refusal = BatchOutcome::Refused(BatchRefusal::OutOfOrderSequence);
+                commit_without_earlier_producers(&**control, commit.clone(), refusal)
+            }
+            (
+                Self::GenerationNotRaised,
+                CommandBody::ChangeMirror(MirrorChange::Switch { topic, .. }),
+            ) if is_failback => {
+                Box::pin(switch_with_old_generation(Arc::clone(control), *topic, command.clone()))
+            }
+            (_, CommandBody::ChangeMirror(change)) => {
+                control.propose(CommandBody::ChangeMirror(self.distort(change.clone())))
+            }
+            _ => control.propose(command),
+        }
+    }
+
+    fn distort(self, mut change: MirrorChange) -> MirrorChange {
+        let facts = lock(&FACTS);
+        let wrong_offsets = match facts.is_failback {
+            true => Self::OffsetsOnlyMoveForward,
+            false => Self::OffsetsOvertakeRecords,
+        };
+        match &mut change {
+            MirrorChange::Switch { groups, .. } if self == wrong_offsets => {
+                groups.clone_from(&facts.east_offsets);
+            }
+            MirrorChange::CopyOffsets { groups, .. }
+                if self == Self::OffsetsNotRewound && facts.is_failback =>
+            {
+                groups.retain(|copy| copy.offsets.values().any(|(offset, _)| offset.0 > 0));
+            }
+            MirrorChange::Reverse { reversal, .. }
+                if self == Self::CompactedPartitionKept
+                    && reversal.common_ends == [Offset::ZERO] =>
+            {
+                Arc::make_mut(reversal).common_ends = vec![facts.compacted_end];
+            }
+            _ => {}
+        }
+        change
+    }
+}
+
+async fn with_earlier_ids(
+    allocation: CallFuture<AppliedCommand>,
+) -> Result<AppliedCommand, CallError> {
+    let mut applied = allocation.await?;
+    if let Some(earlier) = lock(&FACTS).earlier_producers.first() {
+        applied.reply = CommandReply::ProducerIds(Ok(*earlier));
+    }
+    Ok(applied)
+}
+
+async fn switch_with_old_generation(
+    control: Arc<dyn ControlPlane>,
+    topic: TopicId,
+    switch: CommandBody,
+) -> Result<AppliedCommand, CallError> {
+    let applied = control.propose(switch).await?;
+    let changes = [(MirrorConfigs::GENERATION.to_owned(), Some("0".to_owned()))].into();
+    let reset = ChangeTopicConfigs { topic, changes, expected: BTreeMap::new() };
+    control.propose(CommandBody::ChangeTopicConfigs(reset)).await?;
+    Ok(applied)
+}
 
 pub async fn append_despite_fence(
     control: Arc<dyn ControlPlane>,
-    mut append: AppendCopies,
+    command: CommandBody,
 ) -> Result<AppliedCommand, CallError> {
+    let mut append = match command.content() {
+        CommandBody::AppendCopies(append) => append.clone(),
+        CommandBody::CopyPoint(CopyPoint { records: PointRecords::Object(append), .. }) => {
+            AppendCopies::clone(append)
+        }
+        _ => return control.propose(command).await,
+    };
     // An earlier look at the lease could precede the worker's freeze.
-    let applied = control.propose(CommandBody::AppendCopies(append.clone())).await?;
+    let applied = control.propose(command).await?;
     if !matches!(applied.reply, CommandReply::CopiesAppended(Err(_))) {
         return Ok(applied);
     }
@@ -37,30 +158,44 @@ pub async fn append_despite_fence(
             let shift = end.0 - terms.expected_end.0;
             terms.expected_end = end;
             terms.transactions.clear();
-            let extents =
-                append.output.extents.iter_mut().filter(|one| one.partition == terms.partition);
+            let extents = append
+                .output
+                .extents
+                .iter_mut()
+                .filter(|extent| extent.partition == terms.partition);
             extents.for_each(|extent| extent.base_offset = extent.base_offset.plus(shift));
         }
     }
     control.propose(CommandBody::AppendCopies(append)).await
 }
 
-pub fn commit_with_copied_producers(
+pub fn commit_as_duplicates(
+    control: &dyn ControlPlane,
+    commit: CommitObjects,
+) -> CallFuture<AppliedCommand> {
+    let duplicate = BatchOutcome::Duplicate {
+        base_offset: Offset::ZERO,
+        append_time: None,
+        log_start: Offset::ZERO,
+    };
+    commit_without_earlier_producers(control, commit, duplicate)
+}
+
+/// The batches of earlier producers are not stored, and get this outcome.
+fn commit_without_earlier_producers(
     control: &dyn ControlPlane,
     mut commit: CommitObjects,
+    planted: BatchOutcome,
 ) -> CallFuture<AppliedCommand> {
+    let earlier = lock(&FACTS).earlier_producers.clone();
     for batch in commit.objects.iter_mut().flat_map(|object| &mut object.batches) {
-        if batch.producer.is_some_and(|producer| lock(&COPIED_PRODUCERS).contains(&producer.id)) {
+        if batch.producer.is_some_and(|producer| earlier.contains(&producer.id)) {
             batch.partition.topic = TopicId::ZERO;
         }
     }
     let applied = control.propose(CommandBody::CommitObjects(commit));
-    let as_duplicate = |outcome: &BatchOutcome| match outcome {
-        BatchOutcome::Refused(BatchRefusal::UnknownPartition) => BatchOutcome::Duplicate {
-            base_offset: Offset::ZERO,
-            append_time: None,
-            log_start: Offset::ZERO,
-        },
+    let replace = move |outcome: &BatchOutcome| match outcome {
+        BatchOutcome::Refused(BatchRefusal::UnknownPartition) => planted,
         other => *other,
     };
     Box::pin(async move {
@@ -68,7 +203,7 @@ pub fn commit_with_copied_producers(
         if let CommandReply::ObjectOutcomes(outcomes) = &mut applied.reply {
             for outcome in outcomes {
                 if let ObjectOutcome::Committed(batches) = outcome {
-                    *batches = batches.iter().map(as_duplicate).collect();
+                    *batches = batches.iter().map(replace).collect();
                 }
             }
         }

@@ -2,11 +2,14 @@
 //!
 //! K1: after a promotion, both sides give a `read_committed` reader the same records at the same offsets.
 //! K2: a record that is acknowledged after a switch is at its offset. K3: a reversal loses no committed record.
+//! `switches` has K4 to K7.
 
+mod clients;
 mod defects;
 pub(super) mod sites;
+mod switches;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,15 +17,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_env::delay;
-use ottla_links::reports::CreateLinkOptions;
-use ottla_links::{LinkDefinition, LinkSecret, LinkSettings, Links};
-use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ProducerId};
+use ottla_links::reports::{CreateLinkOptions, CreatedLink};
+use ottla_links::{LinkDefinition, LinkError, LinkSecret, LinkSettings, Links};
+use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal};
 use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
 use ottla_service::{Caller, IsolationLevel, Service, ServiceError};
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::PlainBatch;
 
-pub(super) use self::defects::{append_despite_fence, commit_with_copied_producers};
+use self::clients::SurvivingProducers;
+pub(super) use self::defects::{SwitchDefect, append_despite_fence, commit_as_duplicates};
 use self::sites::{EAST, Sites, WEST};
 use super::{RuleDefect, Scenario};
 use crate::nodes::layout::Layout;
@@ -32,6 +36,7 @@ use crate::protocol::checker::Violation;
 
 pub(super) const TOPIC: &str = "orders";
 const LINK: &str = "link";
+const SWITCH_WITH_CLIENTS: &str = "switch_with_clients";
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -46,13 +51,36 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         run: fail_over_and_back,
         defect: Some((RuleDefect::CopiedProducersRemembered, "K2")),
     },
+    Scenario {
+        name: SWITCH_WITH_CLIENTS,
+        layout: Layout::one_node,
+        run: switches::switch_with_clients,
+        defect: Some((RuleDefect::Switch(SwitchDefect::ProducerIdsShared), "K4")),
+    },
 ];
 
+/// The defects of a scenario after that of its row. They share its run without a defect.
+pub(super) fn further_defects(scenario: &str) -> &'static [(RuleDefect, &'static str)] {
+    match scenario {
+        SWITCH_WITH_CLIENTS => &[
+            (RuleDefect::Switch(SwitchDefect::OldSequencesExpected), "K4"),
+            (RuleDefect::Switch(SwitchDefect::CompactedPartitionKept), "K5"),
+            (RuleDefect::Switch(SwitchDefect::OffsetsOvertakeRecords), "K6"),
+            (RuleDefect::Switch(SwitchDefect::OffsetsNotRewound), "K6"),
+            (RuleDefect::Switch(SwitchDefect::OffsetsOnlyMoveForward), "K6"),
+            (RuleDefect::Switch(SwitchDefect::GenerationNotRaised), "K7"),
+        ],
+        _ => &[],
+    }
+}
+
 /// The committed records of a topic's first partition.
-#[derive(Default)]
 pub(super) struct ReadLog {
+    partition: PartitionId,
+    has_open_transaction: bool,
     pub values: BTreeMap<i64, Bytes>,
-    producers: BTreeSet<ProducerId>,
+    /// The last value of each key that is not deleted.
+    latest: BTreeMap<Bytes, Bytes>,
 }
 
 fn copy_through_faults(world: &mut World) -> Result<(), Violation> {
@@ -84,26 +112,22 @@ fn fail_over_and_back(world: &mut World) -> Result<(), Violation> {
     let mut sites = Sites::start(world, ottla_control_api::LINK_JOB_KIND)?;
     let is_stopped = sites.write(EAST);
     sites.link(EAST, WEST, false)?;
+    let mut producers = SurvivingProducers::default();
+    producers.add(&mut sites, EAST)?;
+    producers.write(&mut sites, EAST[0], &[TOPIC])?;
     sites.pass(12_000)?;
     sites.world.shared.network.cut(&sites.addresses(EAST), &sites.addresses(WEST));
     sites.pass(3_000)?;
     is_stopped.store(true, Ordering::SeqCst);
-    let failover =
-        |service| async move { links(&service).fail_over(&caller(&service), LINK, &[]).await };
-    sites.call(WEST[0], failover)?.map_err(|error| error.to_string())?;
+    sites.fail_over(WEST)?;
     let before = sites.read(EAST, TOPIC)?;
-    *lock(&defects::COPIED_PRODUCERS) = sites.read(WEST, TOPIC)?.producers;
-    for broker in WEST {
-        let value = Bytes::from(format!("new at {broker}"));
-        let record = NewRecord { value: Some(value.clone()), ..NewRecord::default() };
-        let send = |service: Service| async move {
-            let options = RecordProducerOptions::default();
-            let mut producer = RecordProducer::start(&service, caller(&service), options).await?;
-            producer.send(TOPIC, vec![record]).await?.remove(0)
-        };
-        let offset = sites.call(broker, send)?.map_err(|error| error.to_string())?.offset;
-        if sites.read(WEST, TOPIC)?.values.get(&offset.0) != Some(&value) {
-            return Err(format!("K2: {value:?} is acknowledged, and not at offset {offset}"));
+    lock(&defects::FACTS).earlier_producers.extend(producers.sequences.keys());
+    producers.add(&mut sites, WEST)?;
+    let acknowledged = producers.write(&mut sites, WEST[1], &[TOPIC])?;
+    let stored = sites.read(WEST, TOPIC)?.values;
+    for record in acknowledged {
+        if stored.get(&record.offset.0) != Some(&record.value) {
+            return Err(format!("K2: this is acknowledged, and not there: {record:?}"));
         }
     }
     sites.world.shared.network.heal();
@@ -125,18 +149,38 @@ impl Sites<'_> {
         target: [usize; 2],
         reverse: bool,
     ) -> Result<Option<String>, Violation> {
+        let settings = LinkSettings { topics: vec![TOPIC.to_owned()], ..self.settings(source) };
+        let created = self.create_link(target, settings, reverse)?;
+        let topics = created.map_err(|error| error.to_string())?.plan.topics;
+        Ok(topics.into_iter().find_map(|topic| topic.saved_in))
+    }
+
+    /// The settings of a link for all topics of a site.
+    fn settings(&self, source: [usize; 2]) -> LinkSettings {
         let source =
             self.addresses(source).iter().map(|address| format!("{address}:9092")).collect();
-        let settings =
-            LinkSettings { source, topics: vec![TOPIC.to_owned()], ..LinkSettings::default() };
+        LinkSettings { source, ..LinkSettings::default() }
+    }
+
+    fn create_link(
+        &mut self,
+        target: [usize; 2],
+        settings: LinkSettings,
+        reverse: bool,
+    ) -> Result<Result<CreatedLink, LinkError>, Violation> {
         let definition =
             LinkDefinition { name: LINK.to_owned(), settings, client: BTreeMap::new() };
         let options = CreateLinkOptions { replace: false, reverse };
         let create = |service| async move {
             links(&service).create(&caller(&service), &definition, options).await
         };
-        let created = self.call(target[0], create)?.map_err(|error| error.to_string())?;
-        Ok(created.plan.topics.into_iter().find_map(|topic| topic.saved_in))
+        self.call(target[0], create)
+    }
+
+    fn fail_over(&mut self, site: [usize; 2]) -> Result<(), Violation> {
+        let failover =
+            |service| async move { links(&service).fail_over(&caller(&service), LINK, &[]).await };
+        self.call(site[0], failover)?.map(drop).map_err(|error| error.to_string())
     }
 
     /// Starts a plain and a transactional producer at each broker. They end when the flag is set.
@@ -205,6 +249,16 @@ impl Sites<'_> {
     }
 
     pub(super) fn read(&mut self, site: [usize; 2], topic: &str) -> Result<ReadLog, Violation> {
+        // Transactions in flight end.
+        self.pass(3_000)?;
+        let log = self.read_now(site, topic)?;
+        match log.has_open_transaction {
+            true => Err(format!("K1: a transaction is open in {topic}")),
+            false => Ok(log),
+        }
+    }
+
+    fn read_now(&mut self, site: [usize; 2], topic: &str) -> Result<ReadLog, Violation> {
         let name = topic.to_owned();
         self.call(site[0], |service| read(service, name))?
             .map_err(|error| format!("K1: cannot read {topic}: {error}"))
@@ -259,28 +313,32 @@ async fn produce(
 }
 
 async fn read(service: Service, topic: String) -> anyhow::Result<ReadLog> {
-    // Transactions in flight end.
-    delay(Duration::from_secs(3)).await;
     let mirrors = service.mirrors(&caller(&service), AclOperation::Describe)?;
-    let found = mirrors.topics().await?.into_iter().find(|one| one.name.as_str() == topic);
+    let found = mirrors.topics().await?.into_iter().find(|known| known.name.as_str() == topic);
     let topic = found.ok_or_else(|| anyhow::anyhow!("it does not exist"))?;
     let partition = PartitionId { topic: topic.id, index: PartitionIndex(0) };
     let bounds = mirrors.positions(&[topic]).await?[&partition].bounds;
-    anyhow::ensure!(
-        bounds.last_stable == bounds.high_watermark,
-        "a transaction is open: {bounds:?}"
-    );
-    let mut log = ReadLog::default();
+    let has_open_transaction = bounds.last_stable < bounds.high_watermark;
+    let mut log = ReadLog {
+        partition,
+        has_open_transaction,
+        values: BTreeMap::new(),
+        latest: BTreeMap::new(),
+    };
     let mut offset = bounds.log_start;
     while offset < bounds.last_stable {
         let fetched =
             mirrors.read(partition, offset, 1_000, IsolationLevel::ReadCommitted).await?.records;
         for batch in fetched.joined().iter() {
             let batch = batch?;
-            log.producers.insert(ProducerId(batch.header.producer_id));
             let plain = PlainBatch::new(batch.bytes, &mut Scratch::default())?;
             for record in plain.records().flatten().filter(|_| batch.is_visible()) {
                 log.values.insert(record.offset, plain.share(record.value.unwrap_or_default()));
+                let Some(key) = record.key else { continue };
+                match record.value {
+                    Some(value) => log.latest.insert(plain.share(key), plain.share(value)),
+                    None => log.latest.remove(key),
+                };
             }
             offset.0 = batch.end();
         }
