@@ -1,4 +1,4 @@
-//! The checkpoint of a link: its [`LinkHealth`], followed by its progress.
+//! The checkpoint of a link: its [`LinkHealth`], followed by its progress, and by the groups that are ahead if there are any.
 //!
 //! Release 0.4.0 reads the health and ignores the rest, and its workers write no progress.
 
@@ -7,7 +7,7 @@ use ottla_format::codec::ByteReader;
 use ottla_format::wire_value::{WireValue as _, wire_struct};
 use ottla_model::{Offset, TimestampMs};
 
-use crate::limits::GAPS_MAX;
+use crate::limits::{GAPS_MAX, NAME_SAMPLE_BYTES_MAX};
 use crate::reports::EXPIRED;
 
 const PROGRESS_VERSION: u8 = 1;
@@ -18,6 +18,38 @@ pub struct LinkCheckpoint {
     pub health: LinkHealth,
     /// `None` before the first report of a worker that measures it.
     pub progress: Option<LinkProgress>,
+    /// The groups whose offsets at the source are beyond the ends of the mirrors.
+    pub groups_ahead: NameSample,
+}
+
+/// The number of some names, and the first of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NameSample {
+    pub count: usize,
+    first: Vec<String>,
+}
+
+wire_struct!(NameSample { count, first });
+
+impl NameSample {
+    pub fn of(names: impl Iterator<Item = String>) -> Self {
+        let mut sample = Self::default();
+        let mut bytes = 0;
+        for name in names {
+            sample.count += 1;
+            bytes += name.len() + 2;
+            sample.first.extend((bytes <= NAME_SAMPLE_BYTES_MAX).then_some(name));
+        }
+        sample
+    }
+
+    /// The names as a list; `None` without any.
+    pub fn text(&self) -> Option<String> {
+        let further = self.count.saturating_sub(self.first.len());
+        let further = (further > 0).then(|| format!("{further} more"));
+        let parts: Vec<String> = self.first.iter().cloned().chain(further).collect();
+        (self.count > 0).then(|| parts.join(", "))
+    }
 }
 
 /// How far a link has got, and what it has lost.
@@ -106,6 +138,9 @@ impl LinkCheckpoint {
         if let Some(progress) = &self.progress {
             bytes.push(PROGRESS_VERSION);
             progress.put(&mut bytes);
+            if self.groups_ahead.count > 0 {
+                self.groups_ahead.put(&mut bytes);
+            }
         }
         bytes
     }
@@ -114,10 +149,12 @@ impl LinkCheckpoint {
     pub fn decode(bytes: &[u8]) -> Self {
         let health = LinkHealth::decode(bytes);
         let rest = bytes.strip_prefix(&health.encode()[..]).unwrap_or_default();
-        let progress = rest.strip_prefix(&[PROGRESS_VERSION]).and_then(|body| {
-            LinkProgress::read(&mut ByteReader::new(body), "progress of a link").ok()
-        });
-        Self { health, progress }
+        let reader =
+            &mut ByteReader::new(rest.strip_prefix(&[PROGRESS_VERSION]).unwrap_or_default());
+        let progress = LinkProgress::read(reader, "progress of a link").ok();
+        let groups_ahead =
+            progress.as_ref().and_then(|_| NameSample::read(reader, "groups of a link").ok());
+        Self { health, progress, groups_ahead: groups_ahead.unwrap_or_default() }
     }
 
     /// The reason why the worker does not copy everything.
@@ -152,7 +189,11 @@ mod tests {
         let health = LinkHealth { lag_records: 5, ..LinkHealth::default() };
         let mut progress = LinkProgress { series: 9, end: Some(7), ..LinkProgress::default() };
         progress.add_gap(gap(1, 3));
-        let checkpoint = LinkCheckpoint { health: health.clone(), progress: Some(progress) };
+        let checkpoint = LinkCheckpoint {
+            health: health.clone(),
+            progress: Some(progress),
+            ..LinkCheckpoint::default()
+        };
         let bytes = checkpoint.encode();
         // These bytes never change.
         assert_eq!(bytes, b"\x01\0\x05\0\0\0\x01\x09\0\0\x01\x07\0\x02\x01\x01p\x02\x06\0\0\0");
@@ -181,7 +222,10 @@ mod tests {
         let place = format!("topic {}, partition {}", "t".repeat(249), i32::MAX);
         let gaps = vec![SourceGap { place, ..gap(i64::MAX - 1, i64::MAX) }; GAPS_MAX];
         let progress = LinkProgress { error: Some(line), gaps, ..LinkProgress::default() };
-        let bytes = LinkCheckpoint { health, progress: Some(progress) }.encode();
+        let groups_ahead = NameSample::of((0..5_000).map(|number| format!("group-{number}")));
+        let checkpoint = LinkCheckpoint { health, progress: Some(progress), groups_ahead };
+        let bytes = checkpoint.encode();
+        assert_eq!(LinkCheckpoint::decode(&bytes), checkpoint);
         assert!(bytes.len() + 100 < JOB_DATA_BYTES_MAX);
     }
 }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::{
-    self, ConfigEffect, REPLICAS, TABLE_MODE, TableMode, TopicConfig,
+    self, ConfigEffect, REPLICAS, SCHEMA_VALIDATION, TABLE_MODE, TableMode, TopicConfig,
 };
 use ottla_model::printable;
 use ottla_service::MirrorService;
 
 use crate::error::LinkResult;
 use crate::inventory::MirroredTopic;
-use crate::limits::TOPICS_PER_REQUEST;
+use crate::limits::{SAFE_SWITCHES_FROM, TOPICS_PER_REQUEST};
 use crate::settings::CheckedLink;
 use crate::source::{SourceCluster, SourceConfigs};
 
@@ -47,6 +47,7 @@ pub async fn copy_configs(
     topics: &[MirroredTopic],
 ) -> LinkResult<Vec<String>> {
     let link = Arc::clone(&source.link);
+    let terms = ConfigTerms::of(mirrors, &link).await?;
     let mut denied = Vec::new();
     for page in topics.chunks(TOPICS_PER_REQUEST) {
         let names: Vec<Arc<str>> =
@@ -60,7 +61,7 @@ pub async fn copy_configs(
                     "topic {name}: its configs do not follow: the link needs DESCRIBE_CONFIGS on it"
                 ));
             }
-            let changes = followed(mirrors, &link, local.name.as_str(), configs, &local.configs);
+            let changes = terms.followed(local.name.as_str(), configs, &local.configs);
             if !changes.is_empty() {
                 mirrors.configure(local, changes).await?;
             }
@@ -69,28 +70,61 @@ pub async fn copy_configs(
     Ok(denied)
 }
 
-/// The configs that a topic has to set.
-pub fn followed(
-    mirrors: &MirrorService,
-    link: &CheckedLink,
-    topic: &str,
-    source: &SourceConfigs,
-    set: &BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
-    let inherited = |config: &TopicConfig| mirrors.config_value(topic, set, config);
-    let mut changes = follow_configs(source, set, inherited).changes;
-    if link.settings.schema_registry.is_some() {
-        // The context of `SubjectNames`.
-        let name = if link.settings.prefix.is_empty() { "" } else { &*link.name };
-        let context = format!(".{name}");
-        if set.get(MirrorConfigs::SCHEMAS) != Some(&context) {
-            changes.insert(MirrorConfigs::SCHEMAS.to_owned(), context);
-        }
-    } else if TableMode::of(&changes) == Some(TableMode::Schema) {
-        // The ids in the records would name other schemas here.
-        changes.remove(TABLE_MODE);
+/// The value of [`MirrorConfigs::GENERATION`].
+pub fn generation_of(configs: &BTreeMap<String, String>) -> Option<u64> {
+    configs.get(MirrorConfigs::GENERATION)?.parse().ok()
+}
+
+/// The circumstances that decide which configs a link sets.
+#[derive(Clone, Copy)]
+pub struct ConfigTerms<'a> {
+    mirrors: &'a MirrorService,
+    link: &'a CheckedLink,
+    /// A controller of 0.4.0 would keep a generation through a reversal, and a later one would not.
+    has_generations: bool,
+}
+
+impl<'a> ConfigTerms<'a> {
+    pub async fn of(mirrors: &'a MirrorService, link: &'a CheckedLink) -> LinkResult<Self> {
+        Ok(Self { mirrors, link, has_generations: mirrors.has_level(SAFE_SWITCHES_FROM).await? })
     }
-    changes
+
+    /// The generation of a source's topic, if its mirror gets one. Only another Ottla can take a topic back.
+    pub fn generation(self, source: &SourceConfigs) -> Option<u64> {
+        (self.has_generations && source.is_of_ottla())
+            .then(|| generation_of(&source.values).unwrap_or(0))
+    }
+
+    /// The configs that a topic has to set.
+    pub fn followed(
+        self,
+        topic: &str,
+        source: &SourceConfigs,
+        set: &BTreeMap<String, String>,
+    ) -> BTreeMap<String, String> {
+        let Self { mirrors, link, .. } = self;
+        let inherited = |config: &TopicConfig| mirrors.config_value(topic, set, config);
+        let mut changes = follow_configs(source, set, inherited).changes;
+        let generation = self.generation(source).map(|theirs| theirs.saturating_add(1));
+        if let Some(generation) = generation.filter(|_| generation > generation_of(set)) {
+            changes.insert(MirrorConfigs::GENERATION.to_owned(), generation.to_string());
+        }
+        if link.settings.schema_registry.is_some() {
+            // The context of `SubjectNames`.
+            let name = if link.settings.prefix.is_empty() { "" } else { &*link.name };
+            let context = format!(".{name}");
+            if set.get(MirrorConfigs::SCHEMAS) != Some(&context) {
+                changes.insert(MirrorConfigs::SCHEMAS.to_owned(), context);
+            }
+            return changes;
+        }
+        // The ids in the records would name other schemas here, or none.
+        if TableMode::of(&changes) == Some(TableMode::Schema) {
+            changes.remove(TABLE_MODE);
+        }
+        changes.remove(SCHEMA_VALIDATION);
+        changes
+    }
 }
 
 /// Compares the configs that a mirror has `set`. `inherited` has the value of one that is not set.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{PartitionId, PartitionIndex, TopicName};
+use ottla_model::{PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_service::MirrorService;
 use uuid::Uuid;
 
@@ -43,7 +43,7 @@ pub enum TopicRelation {
     /// The link has mirrored an earlier topic of that name.
     Recreated(Arc<TopicInfo>),
     /// The link has stopped copying it.
-    Stopped,
+    Stopped(Arc<TopicInfo>),
     /// It was promoted, or has failed over.
     Switched(Arc<TopicInfo>),
     /// Another topic has the name.
@@ -129,11 +129,13 @@ async fn exclude_aliases(
     Ok(())
 }
 
+pub fn is_internal(topic: &SourceTopic) -> bool {
+    topic.is_internal || INTERNAL_PREFIXES.iter().any(|prefix| topic.name.starts_with(prefix))
+}
+
 impl CheckedLink {
     fn selects(&self, topic: &SourceTopic) -> bool {
-        let is_internal =
-            topic.is_internal || INTERNAL_PREFIXES.iter().any(|one| topic.name.starts_with(one));
-        !is_internal && self.topics.has(&topic.name)
+        !is_internal(topic) && self.topics.has(&topic.name)
     }
 
     /// Whether a topic with these configs would come back to its origin, or reach this site a second time.
@@ -161,7 +163,7 @@ fn relation(link: &CheckedLink, identity: &str, local: Arc<TopicInfo>) -> TopicR
     let without_id =
         identity.rsplit_once('/').map(|(cluster, _)| source_identity(cluster, Uuid::nil()));
     match config(MirrorConfigs::SOURCE) {
-        _ if config(MirrorConfigs::STOPPED).is_some() => TopicRelation::Stopped,
+        _ if config(MirrorConfigs::STOPPED).is_some() => TopicRelation::Stopped(local),
         Some(known) if known == identity || Some(known) == without_id.as_deref() => {
             TopicRelation::Mirrored(local)
         }
@@ -177,6 +179,17 @@ pub fn is_mirror_of(topic: &TopicInfo, link: &str) -> bool {
 /// The value of [`MirrorConfigs::SOURCE`].
 pub fn source_identity(cluster: &str, topic: Uuid) -> String {
     format!("{cluster}/{}", topic.simple())
+}
+
+/// The id of the topic from which a topic was mirrored.
+pub fn source_topic(topic: &TopicInfo) -> Option<TopicId> {
+    let (_, id) = topic.configs.get(MirrorConfigs::SOURCE)?.rsplit_once('/')?;
+    u128::from_str_radix(id, 16).ok().map(TopicId)
+}
+
+/// The id of the cluster from which a topic was mirrored.
+pub fn source_cluster(topic: &TopicInfo) -> Option<&str> {
+    Some(topic.configs.get(MirrorConfigs::SOURCE)?.rsplit_once('/')?.0)
 }
 
 /// Two names that differ only by '.' and '_' collide.

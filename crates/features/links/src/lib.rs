@@ -10,8 +10,9 @@
 //! | `admin` | the operations of administrators: begin with [`Links`] |
 //! | `worker` | the job: follows topics, copies records, and follows groups and the rest |
 //! | `inventory` | the topics of both sides, and the action for each |
-//! | `configs`, `groups`, `records` | the configs and offsets to copy; the comparison of records |
+//! | `configs`, `groups`, `log_starts`, `records` | the configs, offsets and log starts to copy; the comparison of records |
 //! | `extras` | the copy of ACLs, quotas and schemas |
+//! | `points` | the aliases, positions and pipelines of an Ottla source |
 //! | `source` | requests to the source, in the versions that it knows |
 //! | `settings`, `sealing` | the definition of a link; the encryption of its credentials |
 //! | `reports`, `error`, `limits` | results, errors and bounds |
@@ -29,7 +30,9 @@ mod feature;
 mod groups;
 mod inventory;
 mod limits;
+mod log_starts;
 mod observer;
+mod points;
 mod records;
 pub mod reports;
 mod sealing;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ottla_model::FeatureLevel;
+
 /// An object ends with the response that reaches this. With long extents it needs no merge.
 pub const OBJECT_BYTES: usize = 40 << 20;
 
@@ -151,3 +153,73 @@ pub const LINK_UNASSIGNED_MAX: Duration = Duration::from_secs(90);
 
 /// The gaps of the source that a checkpoint describes. All gaps are counted.
 pub const GAPS_MAX: usize = 8;
+
+/// From this level on, mirrors have generations, links have parts, and the log start can follow.
+pub const SAFE_SWITCHES_FROM: FeatureLevel = FeatureLevel(16);
+
+/// The longest pause that a quota of the source can ask for at a time.
+pub const THROTTLE_MAX: Duration = Duration::from_secs(60);
+
+/// The groups of one round trip. As single requests, they fit into the buffers of a connection.
+pub const GROUPS_PER_REQUEST: usize = 200;
+
+/// The time by which Kafka's marker in one partition can follow the offsets of the same transaction. It covers the
+/// election of a coordinator.
+pub const LATE_MARKER_MAX: Duration = Duration::from_secs(20);
+
+/// The interval at which waiting offsets look at the ends of the mirrors.
+pub const STAGE_LOOK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time after which waiting offsets are a problem.
+pub const STAGE_WAIT_REPORTED: Duration = Duration::from_secs(300);
+
+/// The names of groups in a checkpoint or in a line of a report.
+pub const NAME_SAMPLE_BYTES_MAX: usize = 600;
+
+/// The time for which records wait for a registry that fails.
+pub const SCHEMA_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The new ids of a context whose subjects are looked up singly. After more, all subjects are compared.
+pub const NEW_IDS_MAX: i32 = 100;
+
+/// The leader epochs that a switch skips. A client ignores metadata with a lower epoch than the source has shown it.
+pub const EPOCHS_SKIPPED: i32 = 1 << 16;
+
+/// The time after which a switch continues although it has not skipped the ids of schemas.
+pub const ID_SKIP_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The time for which a failover asks a source for its report, after the topics are writable.
+pub const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// A link that copies this much is spread over the brokers. Below it, further objects would cost more than they gain.
+pub const BUSY_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
+
+/// The time for which a link stays spread after it was last that busy.
+pub const SPREAD_KEPT_TIME: Duration = Duration::from_secs(600);
+
+/// The brokers that copy one link.
+pub const SLICES_MAX: usize = 32;
+
+/// The partitions whose offsets a verification reads at a time, unless one topic has more.
+pub const VERIFY_PAGE_PARTITIONS: usize = 10_000;
+
+/// The partitions whose first records a verification reads with one fetch.
+pub const VERIFY_FETCH_PARTITIONS: usize = 500;
+
+/// The records that only the source has, and whose keys a verification looks for further on.
+pub const VERIFY_KEYS_MAX: usize = 5_000;
+
+/// The records of a point that wait for its other partitions. With more, the markers are copied as they come.
+pub const POINT_OBJECT_BYTES: usize = 32 << 20;
+
+/// The same for the time for which a marker waits.
+pub const POINT_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The time until markers wait for points again. Each point that is given up is fetched twice.
+pub const GATE_OPEN_MIN: Duration = Duration::from_secs(20);
+
+/// The documents of a point in one command. It is below the bound of a change of one transactional id.
+pub const POINT_COMMAND_BYTES: usize = 3 << 20;
+
+/// The pages of a point. They have room for twice the documents that a cluster can store.
+pub const POINT_PAGES_MAX: usize = 128;

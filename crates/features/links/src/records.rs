@@ -6,15 +6,15 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use bytes::Bytes;
 use ottla_env::spawn_blocking;
 use ottla_model::{Offset, PartitionId};
-use ottla_service::{IsolationLevel, MirrorService};
-use ottla_wire::batch::BATCH_HEADER_BYTES;
+use ottla_service::{IsolationLevel, MirrorService, ServiceErrorKind};
+use ottla_wire::batch::{self, BATCH_HEADER_BYTES};
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{PlainBatch, end_of, marker_commits};
 use ottla_wire::fetched_batches::{FetchedBatch, mark_aborted};
 
 use crate::error::{LinkError, LinkResult};
 use crate::limits::{VERIFY_BYTES, VERIFY_PLAIN_BYTES};
-use crate::source::{SourceCluster, SourceFetch, SourcePartition, whole_batches};
+use crate::source::{SourceCluster, SourceFetch, SourcePart, SourcePartition, whole_batches};
 
 /// All that a consumer sees at one offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,11 @@ impl ComparedRecords {
         from: Offset,
     ) -> LinkResult<Result<Self, String>> {
         let wanted = SourceFetch { partition: partition.clone(), offset: from };
-        let theirs = source.read(wanted, VERIFY_BYTES).await?;
+        Self::of_part(source.read(wanted, VERIFY_BYTES).await?).await
+    }
+
+    /// The same of a response.
+    pub async fn of_part(theirs: SourcePart) -> LinkResult<Result<Self, String>> {
         let decode = move || Self::of(&theirs.records, theirs.aborted);
         spawn_blocking(decode).await.map_err(LinkError::invalid)
     }
@@ -100,4 +104,32 @@ impl ComparedRecords {
             .iter()
             .any(|(offset, own)| other.by_offset.get(offset).is_some_and(|theirs| own != theirs))
     }
+}
+
+/// Compares a batch of the source with the stored records at its last offset. Returns its header if they agree.
+pub async fn agrees(
+    mirrors: &MirrorService,
+    id: PartitionId,
+    theirs: Bytes,
+) -> LinkResult<(PartitionId, Option<batch::BatchHeader>)> {
+    let header = batch::parse(&theirs).map_err(LinkError::of_source)?;
+    let last = Offset(header.base_offset).plus(header.last_offset_delta.into());
+    let own = match mirrors.read(id, last, 1, IsolationLevel::ReadUncommitted).await {
+        Ok(own) => Bytes::from(own.records.pieces.concat()),
+        // Retention has removed them here, or the topic is gone.
+        Err(error)
+            if matches!(
+                error.kind,
+                ServiceErrorKind::OffsetOutOfRange | ServiceErrorKind::UnknownTopicId
+            ) =>
+        {
+            Bytes::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let is_same = batch::parse(&own).is_ok_and(|own| own.crc == header.crc);
+    let decoded = |batches| ComparedRecords::of(batches, Vec::new()).ok();
+    let is_contradicted =
+        || decoded(&own).zip(decoded(&theirs)).is_none_or(|(own, theirs)| own.contradicts(&theirs));
+    Ok((id, (is_same || !is_contradicted()).then_some(header)))
 }

@@ -37,6 +37,9 @@ pub struct LinkSummary {
     pub source_cluster: String,
     /// The node that runs it.
     pub node: Option<i32>,
+    /// All nodes that copy its records. A busy link uses every broker.
+    #[serde(default)]
+    pub nodes: Vec<i32>,
     /// The number of its mirrored topics.
     pub mirrored_topics: usize,
     /// The offsets that are not copied.
@@ -191,7 +194,10 @@ pub struct CreatedLink {
 pub struct SwitchReport {
     /// The topics that are writable now.
     pub switched: Vec<String>,
-    /// The reason why a promotion has switched nothing yet. The caller repeats it.
+    /// The topics that were writable before, for example after an interrupted switch.
+    #[serde(default)]
+    pub switched_earlier: Vec<String>,
+    /// The reason why a promotion has not switched all topics yet. The caller repeats it.
     pub waiting_for: Option<String>,
     /// The offsets that it waits for.
     pub lag_records: u64,
@@ -212,6 +218,18 @@ pub struct VerifyCursor {
     pub offset: i64,
     /// The end of this partition's comparison, once it has begun.
     pub end: Option<i64>,
+    /// Records of this compacted partition that only the source has, and whose keys have no later record so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched: Vec<UnmatchedRecord>,
+}
+
+/// A record that key compaction may have removed from a mirror.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnmatchedRecord {
+    /// A hash of its key, of 53 bits.
+    pub key: u64,
+    /// Its offset.
+    pub offset: i64,
 }
 
 /// One step of a verification. The caller adds up the steps.

@@ -45,6 +45,9 @@ pub struct LinkSettings {
     pub schema_registry: Option<String>,
     /// The most bytes of records in a second.
     pub rate: Option<u64>,
+    /// Whether the log start follows, so that records which the source deletes are deleted here too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub log_start: bool,
 }
 
 /// A link to create.
@@ -66,16 +69,19 @@ pub(crate) struct StoredLink {
     pub settings: LinkSettings,
     /// The id of the source's cluster.
     pub cluster: String,
-    client: StoredClient,
+    pub client: StoredClient,
     /// Whether schemas and quotas follow with the owner's own rights. A link from below level 16 needs only ALTER on the
     /// cluster for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_owner_rights: bool,
+    /// Whether the source has taken over from this cluster, so that its history replaces the one here.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reversed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum StoredClient {
+pub(crate) enum StoredClient {
     /// No option is a secret.
     Plain(BTreeMap<String, String>),
     Sealed(String),
@@ -93,12 +99,14 @@ pub(crate) struct CheckedLink {
     pub groups: NameSelection,
     /// See [`StoredLink::uses_owner_rights`].
     pub uses_owner_rights: bool,
+    /// See [`StoredLink::is_reversed`].
+    pub is_reversed: bool,
 }
 
 /// The names that match one set of expressions, and not another.
 pub(crate) struct NameSelection {
     pub included: RegexSet,
-    excluded: RegexSet,
+    pub excluded: RegexSet,
 }
 
 impl NameSelection {
@@ -149,6 +157,7 @@ impl LinkDefinition {
             topics: NameSelection::new(&settings.topics, &settings.exclude_topics)?,
             groups: NameSelection::new(&settings.groups, &settings.exclude_groups)?,
             uses_owner_rights: true,
+            is_reversed: false,
         })
     }
 
@@ -167,6 +176,7 @@ impl LinkDefinition {
             cluster: cluster.to_owned(),
             client,
             uses_owner_rights: true,
+            is_reversed: false,
         })
     }
 }
@@ -234,6 +244,7 @@ impl StoredLink {
         Ok(CheckedLink {
             cluster: Some(self.cluster.clone()),
             uses_owner_rights: self.uses_owner_rights,
+            is_reversed: self.is_reversed,
             ..definition.check()?
         })
     }

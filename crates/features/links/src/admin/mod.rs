@@ -3,6 +3,7 @@
 //! A list and a status need DESCRIBE on the cluster, and all others ALTER.
 
 mod plan;
+mod reversal;
 mod status;
 mod switch;
 mod verify;
@@ -19,11 +20,13 @@ use ottla_service::{Caller, MirrorService, Service};
 
 use crate::error::{LinkError, LinkErrorKind, LinkResult};
 use crate::extras::forget_copies;
-use crate::inventory::is_mirror_of;
-use crate::reports::{CreateLinkOptions, CreatedLink, LinkPlan, PlannedAction};
+use crate::inventory::{is_mirror_of, source_cluster};
+use crate::limits::SAFE_SWITCHES_FROM;
+use crate::reports::{CreateLinkOptions, CreatedLink, LinkPlan};
 use crate::sealing::LinkSecret;
 use crate::settings::{CheckedLink, LinkDefinition, StoredLink};
 use crate::source::SourceCluster;
+use crate::worker::delete_parts;
 
 /// The links of a cluster, through one of its brokers. Cheap to clone.
 #[derive(Clone)]
@@ -34,7 +37,6 @@ pub struct Links {
 
 /// A link that exists.
 struct FoundLink {
-    job: JobId,
     status: JobStatus,
     stored: StoredLink,
 }
@@ -68,44 +70,61 @@ impl Links {
         let link = Arc::new(definition.check()?);
         // Before any request, so that a missing secret is the first error.
         definition.stored("", &self.secret)?;
+        if link.settings.log_start && !mirrors.has_level(SAFE_SWITCHES_FROM).await? {
+            return Err(LinkError::invalid(
+                "--log-start needs feature level 16: run `ottla cluster upgrade finalize`",
+            ));
+        }
         let mut made = Box::pin(plan::make(&mut SourceCluster::new(&link), &mirrors)).await?;
+        let present = mirrors.links(Some(&link.name)).await?.pop();
+        let earlier = present
+            .as_ref()
+            .and_then(|(_, status)| StoredLink::decode(&status.entry.definition.spec).ok());
+        let was_reversed = earlier.is_some_and(|earlier| earlier.is_reversed);
         let stored = StoredLink {
             uses_owner_rights: mirrors.has_level(TOPIC_OWNERS_FROM).await?,
+            is_reversed: was_reversed || (options.reverse && !made.reversals.is_empty()),
             ..definition.stored(&made.plan.source_cluster, &self.secret)?
         };
         let spec = stored.encode()?;
-        let present = mirrors.links(Some(&link.name)).await?.pop();
         let is_equal = present.as_ref().is_some_and(|(_, status)| self.runs_as(status, &stored));
         if present.is_some() && !is_equal && !options.replace {
             let message =
                 format!("link {} exists with another definition: pass --replace", link.name);
             return Err(LinkError::new(LinkErrorKind::Exists, message));
         }
-        let actions: Vec<PlannedAction> =
-            made.plan.topics.iter().map(|topic| topic.action).collect();
-        let can_reverse =
-            actions.contains(&PlannedAction::Reverse) || actions.contains(&PlannedAction::Continue);
-        if options.reverse && !can_reverse {
-            return Err(LinkError::invalid(
-                "the source has no topic that it took from this cluster: promote or fail over its link first",
-            ));
+        check_same_source(&mirrors, &link.name, &stored.cluster).await?;
+        if options.reverse {
+            made.check_reversible()?;
         }
-        if !is_equal {
+        let is_kept = is_equal && stored.is_reversed == was_reversed;
+        let mut job = present.as_ref().map(|(job, _)| *job);
+        if !is_kept {
             if let Some((job, _)) = &present {
                 self.service.delete_job(caller, *job).await?;
+                delete_parts(&mirrors, &link.name).await?;
             }
-            let job = self.service.create_job(caller, LINK_JOB_KIND, &link.name, spec).await?;
+            let job = *job
+                .insert(self.service.create_job(caller, LINK_JOB_KIND, &link.name, spec).await?);
             if present.as_ref().is_some_and(|(_, status)| status.entry.is_paused)
                 && !options.reverse
             {
                 self.service.set_job_paused(caller, job, true).await?;
             }
         }
-        let is_reversed = options.reverse && made.reverse(&mirrors, &link.name).await?;
-        if let Some((job, _)) = present.filter(|_| is_equal && options.reverse) {
+        let is_reversed = options.reverse && !made.reversals.is_empty();
+        let job = job.expect("the link is kept, or was created");
+        if is_reversed {
+            // Its worker would not notice that the offsets go back.
+            self.service.set_job_paused(caller, job, true).await?;
+            let mut source = SourceCluster::new(&link);
+            Box::pin(reversal::carry_out(&made.reversals, &mut source, &mirrors, &mut made.plan))
+                .await?;
+        }
+        if options.reverse {
             self.service.set_job_paused(caller, job, false).await?;
         }
-        Ok(CreatedLink { is_changed: !is_equal || is_reversed, plan: made.plan })
+        Ok(CreatedLink { is_changed: !is_kept || is_reversed, plan: made.plan })
     }
 
     /// Whether a link exists with this definition, credentials included. The source is not asked.
@@ -142,8 +161,9 @@ impl Links {
         name: &str,
         is_paused: bool,
     ) -> Result<(), LinkError> {
-        let job = job_of(&self.service.mirrors(caller, AclOperation::Alter)?, name).await?.0;
-        Ok(self.service.set_job_paused(caller, job, is_paused).await?)
+        let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
+        self.service.set_job_paused(caller, job_of(&mirrors, name).await?.0, is_paused).await?;
+        if is_paused { delete_parts(&mirrors, name).await } else { Ok(()) }
     }
 
     /// Deletes a link. Returns its mirrors, which stay read-only until a failover, or a new link of that name.
@@ -151,6 +171,7 @@ impl Links {
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Vec<String>, LinkError> {
         let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
         self.service.delete_job(caller, job_of(&mirrors, name).await?.0).await?;
+        delete_parts(&mirrors, name).await?;
         forget_copies(&mirrors, name).await?;
         let topics = topics_of(&mirrors, name).await?;
         let mirrored = topics.iter().filter(|topic| topic.settings.is_mirrored);
@@ -159,6 +180,20 @@ impl Links {
 
     fn open(&self, found: &FoundLink) -> LinkResult<Arc<CheckedLink>> {
         found.stored.open(&found.status.entry.definition.name, &self.secret).map(Arc::new)
+    }
+}
+
+/// Fails if the mirrors of a link come from another cluster. They would stop, and the link would copy foreign topics.
+async fn check_same_source(mirrors: &MirrorService, link: &str, cluster: &str) -> LinkResult<()> {
+    let topics = mirrors.topics().await?;
+    let own = topics.iter().filter(|topic| is_mirror_of(topic, link));
+    let clusters: BTreeSet<&str> = own.filter_map(|topic| source_cluster(topic)).collect();
+    match clusters.first().filter(|_| !clusters.contains(cluster)) {
+        None => Ok(()),
+        Some(other) => Err(LinkError::invalid(format!(
+            "the source is cluster {cluster}, and the mirrors of link {link} come from cluster {other}: correct --source, \
+             use another name for the link, or first fail over or delete those mirrors"
+        ))),
     }
 }
 
@@ -171,8 +206,8 @@ async fn job_of(mirrors: &MirrorService, name: &str) -> LinkResult<(JobId, JobSt
 }
 
 async fn find(mirrors: &MirrorService, name: &str) -> LinkResult<FoundLink> {
-    let (job, status) = job_of(mirrors, name).await?;
-    Ok(FoundLink { job, stored: StoredLink::decode(&status.entry.definition.spec)?, status })
+    let (_, status) = job_of(mirrors, name).await?;
+    Ok(FoundLink { stored: StoredLink::decode(&status.entry.definition.spec)?, status })
 }
 
 /// The topics that a link mirrors or has mirrored, by name.

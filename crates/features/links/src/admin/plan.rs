@@ -1,44 +1,40 @@
-//! The plan of a link, and the reversals in it.
+//! The plan of a link: its treatment of each topic, and its warnings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
-use ottla_control_api::view::TopicInfo;
-use ottla_env::compiled_once;
-use ottla_format::command::{MirrorChange, TopicReversal};
-use ottla_model::{Offset, TopicName, printable};
+use ottla_format::point::PointVersion;
+use ottla_model::AppliedIndex;
+use ottla_model::printable;
 use ottla_service::MirrorService;
-use uuid::Uuid;
+use regex::RegexSet;
 
 use super::distance;
-use crate::configs::follow_configs;
+use super::reversal::{self, PlannedReversal, was_taken_back, was_taken_from};
+use crate::configs::{ConfigTerms, follow_configs};
 use crate::error::{LinkError, LinkResult};
-use crate::inventory::{LinkInventory, TopicRelation, conflict, source_identity};
+use crate::inventory::{LinkInventory, TopicRelation, conflict, is_internal, source_identity};
+use crate::limits::SAFE_SWITCHES_FROM;
 use crate::limits::TOPICS_PER_REQUEST;
-use crate::reports::{LinkPlan, PlannedAction, PlannedTopic, SurplusRange};
+use crate::reports::{LinkPlan, PlannedAction, PlannedTopic};
 use crate::settings::CheckedLink;
 use crate::source::{EARLIEST, LATEST, SourceCluster, SourceConfigs, SourceGroup, SourceTopic};
 
-/// The bytes of a topic's name that the name of its saved records keeps.
-const SAVED_STEM_BYTES_MAX: usize = 220;
+/// The reason to skip a topic that is newer here.
+const TAKEN_BACK: &str = "this cluster has taken it back since the source took it";
 
-/// The things of an Ottla that Kafka's protocol does not show.
-pub(super) const ONLY_AT_OTTLA: &str = "aliases, cuts, pipelines, other namespaces, and the positions of \
-    ordered appends and steps, whose writers would store their records again";
+/// The things of an Ottla that no link copies.
+pub(super) const ONLY_AT_OTTLA: &str = "cuts and other namespaces";
+
+/// The things that follow only in the points of an Ottla.
+pub(super) const ONLY_IN_POINTS: &str = "aliases, pipelines, and the positions of ordered appends and steps, \
+    whose writers would store their records again";
 
 /// A plan, with all that its reversals need.
 pub struct MadePlan {
     pub plan: LinkPlan,
-    reversals: Vec<PlannedReversal>,
-}
-
-struct PlannedReversal {
-    /// The place of its topic in the plan.
-    place: usize,
-    local: Arc<TopicInfo>,
-    source_id: Uuid,
-    common_ends: Vec<Offset>,
+    pub reversals: Vec<PlannedReversal>,
 }
 
 pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkResult<MadePlan> {
@@ -48,15 +44,20 @@ pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkRe
     if inventory.metadata.cluster == own_cluster && link.settings.prefix.is_empty() {
         return Err(LinkError::invalid("the source is this cluster: check --source"));
     }
-    let groups: Vec<SourceGroup> =
-        source.list_groups().await?.into_iter().map(|(group, _)| group).collect();
+    let mut groups = source.list_groups().await?;
+    let warnings = warnings(&link, &inventory, &groups);
+    groups.retain(|group| link.groups.has(&group.id));
+    let has_share_offsets = source.has_share_offsets().await?;
+    let unread: Vec<SourceGroup> =
+        groups.extract_if(.., |group| group.is_share && !has_share_offsets).collect();
     let bytes = source.topic_bytes().await.unwrap_or_default();
+    let terms = ConfigTerms::of(mirrors, &link).await?;
     let plan = LinkPlan {
         source_cluster: inventory.metadata.cluster.clone(),
         topics: Vec::new(),
-        groups: groups.iter().filter(|group| !group.is_share).count(),
-        not_copied: not_copied(&link, &groups),
-        warnings: warnings(&link, &inventory),
+        groups: groups.len(),
+        not_copied: not_copied(&link, &unread),
+        warnings,
     };
     let mut made = MadePlan { plan, reversals: Vec::new() };
     let mut is_ottla = false;
@@ -76,23 +77,22 @@ pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkRe
         }
         for (topic, relation) in page {
             let Some(configs) = configs.get(&*topic.name) else { continue };
-            let mut planned = made.treatment(&link, &own_cluster, (topic, relation), configs);
+            let mut planned =
+                made.treatment(&link, &own_cluster, (topic, relation), configs, terms);
             planned.records = records.get(&*topic.name).copied().unwrap_or(0);
             planned.bytes = bytes.get(&*topic.name).copied();
             made.plan.topics.push(planned);
         }
     }
-    for reversal in &made.reversals {
-        made.plan.topics[reversal.place].surplus =
-            surplus(mirrors, &reversal.local, &reversal.common_ends).await?;
-    }
-    made.plan.not_copied.extend(is_ottla.then(|| ONLY_AT_OTTLA.to_owned()));
-    if made.plan.topics.iter().any(|topic| !topic.surplus.is_empty()) {
-        made.plan.warnings.push(
-            "a reversal that moves records gives their topic a new id: its table, its cuts, and the pipelines and \
-             step inputs that read it then fail, and its share groups start anew"
-                .to_owned(),
-        );
+    Box::pin(reversal::describe(&mut made.reversals, source, mirrors, &mut made.plan)).await?;
+    if is_ottla {
+        made.plan.not_copied.push(ONLY_AT_OTTLA.to_owned());
+        // Without any values, because no command has this index.
+        let known = PointVersion { applied: AppliedIndex(u64::MAX), losses: 0 };
+        let has_points = link.settings.prefix.is_empty()
+            && mirrors.has_level(SAFE_SWITCHES_FROM).await?
+            && Box::pin(source.point(known)).await?.is_some();
+        made.plan.not_copied.extend((!has_points).then(|| ONLY_IN_POINTS.to_owned()));
     }
     Ok(made)
 }
@@ -103,13 +103,14 @@ impl MadePlan {
         &mut self,
         link: &CheckedLink,
         own_cluster: &str,
-        (topic, relation): (&SourceTopic, &TopicRelation),
+        (topic, relation): (&Arc<SourceTopic>, &TopicRelation),
         configs: &SourceConfigs,
+        terms: ConfigTerms<'_>,
     ) -> PlannedTopic {
         let with = |action, reason: &str| (action, Some(reason.to_owned()));
         let (action, reason) = match relation {
             TopicRelation::Mirrored(_) => (PlannedAction::Continue, None),
-            TopicRelation::Stopped | TopicRelation::Recreated(_) => with(
+            TopicRelation::Stopped(_) | TopicRelation::Recreated(_) => with(
                 PlannedAction::Conflict,
                 "its mirror has stopped: fail that over, or delete it",
             ),
@@ -119,15 +120,19 @@ impl MadePlan {
             TopicRelation::Taken(local) | TopicRelation::Switched(local)
                 if was_taken_from(configs, own_cluster, local) =>
             {
+                let identity = source_identity(&self.plan.source_cluster, topic.id);
                 match MirrorConfigs::switched_at(&configs.values) {
+                    _ if was_taken_back(&local.configs, &configs.values, &identity) => {
+                        with(PlannedAction::Skip, TAKEN_BACK)
+                    }
                     Some(common_ends) => {
-                        let place = self.plan.topics.len();
-                        let local = Arc::clone(local);
                         self.reversals.push(PlannedReversal {
-                            place,
-                            local,
-                            source_id: topic.id,
+                            place: self.plan.topics.len(),
+                            local: Arc::clone(local),
+                            source: Arc::clone(topic),
                             common_ends,
+                            generation: terms.generation(configs),
+                            trimmed: Default::default(),
                         });
                         (PlannedAction::Reverse, None)
                     }
@@ -163,93 +168,71 @@ impl MadePlan {
         }
     }
 
-    /// Carries out the reversals, and notes the records that they have saved. Returns whether there was one.
-    #[compiled_once]
-    pub async fn reverse(&mut self, mirrors: &MirrorService, link: &Arc<str>) -> LinkResult<bool> {
-        let seconds = mirrors.unrestricted().0.now().0 / 1_000;
-        let mut saved = Vec::new();
-        for PlannedReversal { place, local, source_id, common_ends } in &self.reversals {
-            let name =
-                format!("{:.SAVED_STEM_BYTES_MAX$}-unmirrored-{seconds}", local.name.as_str());
-            let reversal = TopicReversal {
-                topic: local.id,
-                source: source_identity(&self.plan.source_cluster, *source_id).into(),
-                common_ends: common_ends.clone(),
-                new_id: mirrors.new_topic_id(),
-                saved_id: mirrors.new_topic_id(),
-                saved_name: TopicName::new(&name).expect("it has only legal characters"),
-            };
-            saved.push((*place, reversal.saved_id));
-            let change =
-                MirrorChange::Reverse { link: Arc::clone(link), reversal: Arc::new(reversal) };
-            mirrors.change(change).await.map_err(|error| {
-                let error = LinkError::from(error);
-                LinkError::new(error.kind, format!("cannot reverse topic {}: {error}", local.name))
-            })?;
+    /// Fails unless a reversal has something to do, or has done it before.
+    pub fn check_reversible(&self) -> LinkResult<()> {
+        let topics = &self.plan.topics;
+        if topics
+            .iter()
+            .any(|topic| matches!(topic.action, PlannedAction::Reverse | PlannedAction::Continue))
+        {
+            return Ok(());
         }
-        mirrors.confirm().await?;
-        // Producers may have added records since the plan.
-        let topics: BTreeMap<_, _> =
-            mirrors.topics().await?.into_iter().map(|one| (one.id, one)).collect();
-        for (place, id) in saved {
-            let Some(topic) = topics.get(&id) else { continue };
-            self.plan.topics[place].surplus = surplus(mirrors, topic, &[]).await?;
-            self.plan.topics[place].saved_in = Some(topic.name.to_string());
-        }
-        Ok(!self.reversals.is_empty())
+        Err(LinkError::invalid(match topics.iter().find(|topic| topic.reason.as_deref() == Some(TAKEN_BACK)) {
+            Some(topic) => format!(
+                "topic {}: {TAKEN_BACK}, so the source has the older records; nothing was changed. To mirror this cluster \
+                 again, run `ottla link reverse` at the other one",
+                topic.name
+            ),
+            None => "the source has no topic that it took from this cluster: promote or fail over its link first".to_owned(),
+        }))
     }
 }
 
-/// Whether the source's topic was the mirror of this one, and is writable now.
-fn was_taken_from(configs: &SourceConfigs, own_cluster: &str, local: &TopicInfo) -> bool {
-    let identity = source_identity(own_cluster, Uuid::from_u128(local.id.0));
-    !local.settings.is_mirrored
-        && !configs.values.contains_key(MirrorConfigs::LINK)
-        && configs.values.get(MirrorConfigs::SOURCE) == Some(&identity)
-}
-
-/// The offsets of a topic behind the common ends.
-async fn surplus(
-    mirrors: &MirrorService,
-    topic: &Arc<TopicInfo>,
-    common_ends: &[Offset],
-) -> LinkResult<Vec<SurplusRange>> {
-    let positions = mirrors.positions(std::slice::from_ref(topic)).await?;
-    let ranges = positions.into_values().map(|position| {
-        let partition = position.partition.index.0;
-        let common = common_ends.get(partition as usize).copied().unwrap_or_default();
-        SurplusRange {
-            partition,
-            start: common.max(position.bounds.log_start).0,
-            end: position.bounds.high_watermark.0,
-        }
-    });
-    Ok(ranges.filter(|range| range.start < range.end).collect())
-}
-
-fn warnings(link: &CheckedLink, inventory: &LinkInventory) -> Vec<String> {
-    let mut is_used = vec![false; link.settings.topics.len()];
-    for (topic, _) in &inventory.topics {
-        link.topics.included.matches(&topic.name).into_iter().for_each(|at| is_used[at] = true);
+/// `groups` has all groups of the source.
+fn warnings(link: &CheckedLink, inventory: &LinkInventory, groups: &[SourceGroup]) -> Vec<String> {
+    let settings = &link.settings;
+    let topics = inventory.metadata.topics.values().filter(|topic| !is_internal(topic));
+    let topics: Vec<&str> = topics.map(|topic| &*topic.name).collect();
+    let selected: Vec<&str> = inventory.topics.iter().map(|(topic, _)| &*topic.name).collect();
+    let groups: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+    let hint = "; it must match a whole name, and each pattern needs a flag of its own";
+    let mut warnings = Vec::new();
+    for pattern in unmatched(&settings.topics, &link.topics.included, &selected) {
+        warnings.push(format!("no topic matches the regular expression {pattern}"));
     }
-    let unused = link.settings.topics.iter().zip(is_used).filter(|(_, is_used)| !is_used);
-    let mut warnings: Vec<String> = unused
-        .map(|(pattern, _)| {
-            format!("no topic matches the regular expression {}", printable(pattern))
-        })
-        .collect();
-    if inventory.topics.is_empty() && warnings.is_empty() {
+    if selected.is_empty() && warnings.is_empty() {
         warnings.push("the source shows no topic to the link".to_owned());
+    }
+    for pattern in unmatched(&settings.exclude_topics, &link.topics.excluded, &topics) {
+        warnings.push(format!("the regular expression {pattern} excludes no topic{hint}"));
+    }
+    for pattern in unmatched(&settings.groups, &link.groups.included, &groups) {
+        warnings.push(format!("no group matches the regular expression {pattern}"));
+    }
+    for pattern in unmatched(&settings.exclude_groups, &link.groups.excluded, &groups) {
+        warnings.push(format!("the regular expression {pattern} excludes no group{hint}"));
     }
     warnings
 }
 
-/// The things that stay at the source.
-pub fn not_copied(link: &CheckedLink, groups: &[SourceGroup]) -> Vec<String> {
+/// The patterns of a set that match none of some names.
+fn unmatched(patterns: &[String], set: &RegexSet, names: &[&str]) -> Vec<String> {
+    let mut is_used = vec![false; patterns.len()];
+    names.iter().flat_map(|name| set.matches(name)).for_each(|at| is_used[at] = true);
+    patterns
+        .iter()
+        .zip(is_used)
+        .filter(|(_, is_used)| !is_used)
+        .map(|(pattern, _)| printable(pattern))
+        .collect()
+}
+
+/// The things that stay at the source, with the share groups whose offsets it does not tell.
+fn not_copied(link: &CheckedLink, share_groups: &[SourceGroup]) -> Vec<String> {
     let settings = &link.settings;
     let lines = [
         (true, "passwords and delegation tokens: create the users here"),
-        (true, "transactional ids and the state of producers: restart producers at the switch"),
+        (true, "transactional ids: restart transactional producers at the switch"),
         (true, "the configs of brokers and of groups"),
         (!settings.copies_groups(), "the offsets of groups, under a prefix without --group"),
         (!settings.acls, "ACLs, without --acls"),
@@ -257,8 +240,8 @@ pub fn not_copied(link: &CheckedLink, groups: &[SourceGroup]) -> Vec<String> {
         (settings.schema_registry.is_none(), "schemas, without --schema-registry"),
     ];
     let lines = lines.into_iter().filter(|(applies, _)| *applies).map(|(_, line)| line.to_owned());
-    let share = groups.iter().filter(|group| group.is_share);
-    let share =
-        share.map(|group| format!("the progress of share group {:.255}", printable(&group.id)));
+    let share = share_groups
+        .iter()
+        .map(|group| format!("the progress of share group {:.255}", printable(&group.id)));
     lines.chain(share).collect()
 }

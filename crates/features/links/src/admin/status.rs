@@ -1,6 +1,6 @@
 //! The list of links, and the status of one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::view::TopicInfo;
@@ -43,14 +43,16 @@ impl Links {
         let mirrors = self.service.mirrors(caller, AclOperation::Describe)?;
         let links = mirrors.links(None).await?;
         let topics = if links.is_empty() { Vec::new() } else { mirrors.topics().await? };
-        let summaries = links.into_iter().map(|(job, status)| {
+        let mut summaries = Vec::new();
+        for (_, status) in links {
             let stored = StoredLink::decode(&status.entry.definition.spec)?;
             let own =
                 topics.iter().filter(|topic| belongs_to(topic, &status.entry.definition.name));
             let own: Vec<_> = own.cloned().collect();
-            Ok(summary(&FoundLink { job, status, stored }, &own))
-        });
-        summaries.collect()
+            let link = summary(&FoundLink { status, stored }, &own);
+            summaries.push(with_parts(&mirrors, link).await?);
+        }
+        Ok(summaries)
     }
 
     /// A link with its topics. It asks the source for the lag, and falls back on the worker's last report.
@@ -59,7 +61,7 @@ impl Links {
         let mirrors = self.service.mirrors(caller, AclOperation::Describe)?;
         let found = find(&mirrors, name).await?;
         let topics = topics_of(&mirrors, name).await?;
-        let link = summary(&found, &topics);
+        let link = with_parts(&mirrors, summary(&found, &topics)).await?;
         let topics = topics.iter().map(|topic| linked_topic(topic)).collect();
         let mut status = LinkStatus { link, is_current: false, source_records: 0, topics };
         if status.link.state != LinkPhase::Switched {
@@ -191,6 +193,14 @@ impl MeasuredLag {
     }
 }
 
+/// Adds the nodes that run the link or a part of it.
+async fn with_parts(mirrors: &MirrorService, link: LinkSummary) -> LinkResult<LinkSummary> {
+    let parts = mirrors.parts(&link.name).await?;
+    let holders = parts.iter().filter_map(|(_, part)| Some(part.lease?.holder.broker.0));
+    let nodes: BTreeSet<i32> = holders.chain(link.node).collect();
+    Ok(LinkSummary { nodes: nodes.into_iter().collect(), ..link })
+}
+
 fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
     let entry = &found.status.entry;
     let checkpoint = LinkCheckpoint::decode(&entry.checkpoint.bytes);
@@ -219,6 +229,7 @@ fn summary(found: &FoundLink, topics: &[Arc<TopicInfo>]) -> LinkSummary {
         settings: found.stored.settings.clone(),
         source_cluster: found.stored.cluster.clone(),
         node: found.status.lease.map(|lease| lease.holder.broker.0),
+        nodes: Vec::new(),
         mirrored_topics,
         lag_records: if is_over { 0 } else { health.lag_records },
         lag_seconds: if is_over { 0.0 } else { health.lag_ms as f64 / 1_000.0 },

@@ -120,20 +120,31 @@ impl LinkClient {
     pub async fn promote(&self, name: &str, topics: &[String]) -> Result<SwitchReport, Failure> {
         let body = SwitchedTopics { topics: topics.to_vec() };
         let mut reason = "checking that the source is quiet".to_owned();
+        let mut sum = SwitchReport::default();
         loop {
             progress::begin(&reason);
-            let report: SwitchReport = match self.0.ask_about(api::PROMOTE_LINK, name, &body).await
+            let mut report: SwitchReport = match self
+                .0
+                .ask_about(api::PROMOTE_LINK, name, &body)
+                .await
             {
                 Err(failure) if failure.is_timeout() => {
                     let text = format!(
-                        "timed out while {reason}; repeat the command, or see `ottla link status {name}`"
+                        "timed out while {reason}; {} switched so far, and the last attempt may have switched more: \
+                         repeat the command, or see `ottla link status {name}`",
+                        counted(sum.switched.len() + sum.switched_earlier.len(), "topic")
                     );
                     return Err(Failure::of_lines(&[text]).with_kind(FailureKind::TimedOut));
                 }
                 attempt => attempt?,
             };
+            report.switched_earlier.retain(|topic| !sum.switched.contains(topic));
+            report.switched.splice(..0, sum.switched);
+            sum.may_be_missing.retain(|line| !report.may_be_missing.contains(line));
+            report.may_be_missing.splice(..0, sum.may_be_missing);
             let Some(waiting_for) = &report.waiting_for else { return Ok(report) };
             reason = format!("waiting: {waiting_for}");
+            sum = report;
             progress::begin(&reason);
             delay(LINK_POLL_PAUSE).await;
         }

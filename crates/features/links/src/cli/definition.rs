@@ -47,7 +47,10 @@ pub struct LinkFlags {
     /// Copy the schemas of this registry of the source, with their ids.
     #[arg(long, value_name = "URL")]
     schema_registry: Option<String>,
-    /// Copy at most SIZE in a second, such as 10MiB.
+    /// Delete records here when the source deletes them, as the repartition topics of Kafka Streams need.
+    #[arg(long)]
+    log_start: bool,
+    /// Copy at most SIZE in a second, such as 10MiB. One broker then copies all.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     rate: Option<ByteSize>,
 }
@@ -66,6 +69,7 @@ impl LinkFlags {
             quotas: self.quotas,
             schema_registry: self.schema_registry.clone(),
             rate: self.rate.map(|rate| rate.0),
+            log_start: self.log_start,
         };
         let client = self.client_options()?.portable(&TerminalPrompts)?;
         Ok(LinkDefinition { name: name.to_owned(), settings, client })

@@ -46,6 +46,8 @@ pub struct LinkEntry {
     schema_registry: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<String>,
+    #[serde(deserialize_with = "switch", skip_serializing_if = "std::ops::Not::not")]
+    log_start: bool,
 }
 
 /// A declared link. It has no `Debug`, because of its credentials.
@@ -103,6 +105,7 @@ impl ResourceEntry for LinkEntry {
             quotas: self.quotas,
             schema_registry: self.schema_registry,
             rate: rate.map(|rate| rate.0),
+            log_start: self.log_start,
         };
         let has_options = client.is_some();
         let client = client.unwrap_or_default();
@@ -126,6 +129,7 @@ impl From<LinkSummary> for LinkEntry {
             quotas: settings.quotas,
             schema_registry: settings.schema_registry,
             rate: settings.rate.map(|rate| ByteSize(rate).to_string()),
+            log_start: settings.log_start,
         }
     }
 }

@@ -119,7 +119,12 @@ pub fn list(links: &[LinkSummary]) -> String {
 /// A link with its topics.
 pub fn status(status: &LinkStatus) -> String {
     let LinkStatus { link, is_current, topics, .. } = status;
-    let node = link.node.map(|node| format!(" on node {node}")).unwrap_or_default();
+    let node = match &link.nodes[..] {
+        [] | [_] => link.node.map(|node| format!(" on node {node}")).unwrap_or_default(),
+        nodes => {
+            format!(" on nodes {}", nodes.iter().map(i32::to_string).collect::<Vec<_>>().join(", "))
+        }
+    };
     let rate = link.settings.rate.map(|rate| format!(", at most {}/s", ByteSize(rate)));
     let source = link.settings.source.join(",");
     let measured = format!("{}, {:.1} s", counted(link.lag_records, "record"), link.lag_seconds);
@@ -165,7 +170,11 @@ pub fn switch(report: &SwitchReport) -> String {
             line(format!("aborted {}, counted by partition", counted(count, "open transaction")))
         }
     };
-    [switched, aborted, section("May be missing", &report.may_be_missing)].concat()
+    let earlier = match report.switched_earlier.len() {
+        0 => String::new(),
+        count => line(format!("{} had been switched before", counted(count, "topic"))),
+    };
+    [switched, earlier, aborted, section("May be missing", &report.may_be_missing)].concat()
 }
 
 /// The result of a verification.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ottla_authorizer::{AclFilter, PatternFilter};
-use ottla_control_api::MirrorConfigs;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::limits::ACLS_MAX;
 use ottla_model::{
@@ -21,6 +20,7 @@ use ottla_service::ServiceError;
 use super::ExtrasTarget;
 use super::ledger::{CopyLedger, EntryChanges};
 use crate::error::{LinkError, LinkResult, RESERVED_NAME};
+use crate::inventory::source_cluster;
 use crate::limits::ENTRIES_PER_CALL;
 use crate::settings::CheckedLink;
 use crate::source::{SourceCluster, check_source_code};
@@ -42,9 +42,9 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
     let ledger = CopyLedger::<AclBinding, bool>::open(target, "acl").await?;
     let (acls, mut problems) = read(source).await?;
     let topics = target.mirrors.topics().await?;
-    let wanted = confine(acls, &source.link, &topics, &mut problems);
     let tables = security.store.current().await.map_err(ServiceError::from)?;
     let here = tables.acls().map(|acl| (acl.clone(), true)).collect();
+    let wanted = confine(acls, &source.link, &topics, &here, &mut problems);
     let changes = EntryChanges::plan(&wanted, &here, &ledger.copied);
     ledger.prepare(&changes).await?;
 
@@ -67,23 +67,30 @@ pub async fn copy(source: &mut SourceCluster, target: ExtrasTarget<'_>) -> LinkR
 
 /// Keeps the source's grants from opening topics that did not come from it. A pattern that covers one is replaced by the
 /// names of the mirrors that it covers. Denials stay.
+///
+/// So does a pattern that its principal already has here: the topics that it has come to cover are those of an application
+/// that has moved. The wildcard is that only once a topic is switched.
 fn confine(
     acls: AclTable,
     link: &CheckedLink,
     topics: &[Arc<TopicInfo>],
+    here: &AclTable,
     problems: &mut Vec<String>,
 ) -> AclTable {
     let mut mirrors = BTreeSet::new();
     let mut own = BTreeSet::new();
+    let mut has_switched = false;
     for topic in topics {
-        let origin = topic.configs.get(MirrorConfigs::SOURCE).and_then(|ids| ids.rsplit_once('/'));
         let name = topic.name.as_str();
-        if origin.is_some_and(|(cluster, _)| Some(cluster) == link.cluster.as_deref()) {
+        if source_cluster(topic).is_some_and(|cluster| Some(cluster) == link.cluster.as_deref()) {
             mirrors.insert(name);
+            has_switched |= !topic.settings.is_mirrored;
         } else if !name.starts_with("__") {
             own.insert(name);
         }
     }
+    let grants = here.keys().filter(|acl| acl.permission == AclPermission::Allow);
+    let granted: BTreeSet<_> = grants.map(|acl| (&acl.resource, &acl.principal)).collect();
     let mut confined = AclTable::new();
     for acl in acls.into_keys() {
         let AclResource { kind, pattern, name } = &acl.resource;
@@ -92,7 +99,11 @@ fn confine(
         if is_grant && is_one_name && !link.topics.has(name) {
             continue;
         }
-        let Some(opened) = covered(&own, &acl.resource).next().filter(|_| is_grant) else {
+        let is_wildcard = *pattern == PatternType::Literal && !is_one_name;
+        let is_kept =
+            granted.contains(&(&acl.resource, &acl.principal)) && (has_switched || !is_wildcard);
+        let Some(opened) = covered(&own, &acl.resource).next().filter(|_| is_grant && !is_kept)
+        else {
             confined.insert(acl, true);
             continue;
         };

@@ -117,7 +117,7 @@ impl<'a, K: WireValue + Ord, V: WireValue> CopyLedger<'a, K, V> {
         }
         check_active(self.target.mirrors, self.target.link).await?;
         let writes = changes.notes.iter().map(|(key, values)| self.document(key, values)).collect();
-        commit(&mut self.transaction, writes).await
+        commit_documents(&mut self.transaction, writes).await
     }
 
     fn document(&self, key: &K, values: &Vec<V>) -> LedgerWrite {
@@ -147,19 +147,20 @@ pub async fn forget_copies(mirrors: &MirrorService, link: &str) -> LinkResult<()
         if removals.is_empty() || !mirrors.links(Some(link)).await?.is_empty() {
             return Ok(());
         }
-        match commit(&mut transaction, removals).await {
+        match commit_documents(&mut transaction, removals).await {
             Err(_) if attempts < FORGET_ATTEMPTS_MAX => attempts += 1,
             outcome => return outcome,
         }
     }
 }
 
-fn prefix_of(link: &str) -> String {
+/// The beginning of the keys of all documents of a link.
+pub fn prefix_of(link: &str) -> String {
     format!("link\0{link}\0")
 }
 
-/// Only the first commit checks the reads of the transaction.
-async fn commit(
+/// Writes documents in several commits. Only the first one checks the reads of the transaction.
+pub async fn commit_documents(
     transaction: &mut DocumentTransaction<'_>,
     writes: Vec<LedgerWrite>,
 ) -> LinkResult<()> {

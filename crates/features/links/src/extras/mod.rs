@@ -16,7 +16,7 @@ mod schemas;
 use ottla_service::{MirrorService, Service};
 use tokio::time::timeout;
 
-pub use self::ledger::forget_copies;
+pub use self::ledger::{commit_documents, forget_copies, prefix_of};
 use self::schemas::SchemaFollower;
 use crate::error::{LinkError, LinkResult};
 use crate::limits::LAST_EXTRAS_TIME_MAX;
@@ -69,6 +69,14 @@ impl<'a> ExtrasTarget<'a> {
     }
 }
 
+/// How much a round compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoundDepth {
+    Regular,
+    /// Only the schemas that new records may use. That usually costs two requests.
+    NewSchemas,
+}
+
 /// The rounds of one kind.
 pub struct ExtraFollower {
     kind: ExtraKind,
@@ -85,11 +93,12 @@ impl ExtraFollower {
         &mut self,
         source: &mut SourceCluster,
         target: ExtrasTarget<'_>,
+        depth: RoundDepth,
     ) -> LinkResult<Vec<String>> {
         match self.kind {
             ExtraKind::Acls => Box::pin(acls::copy(source, target)).await,
             ExtraKind::Quotas => Box::pin(quotas::copy(source, target)).await,
-            ExtraKind::Schemas => Box::pin(self.schemas.round(&source.link, target)).await,
+            ExtraKind::Schemas => Box::pin(self.schemas.round(&source.link, target, depth)).await,
         }
     }
 }
@@ -100,9 +109,9 @@ pub async fn copy_extras(source: &mut SourceCluster, target: ExtrasTarget<'_>) -
     for kind in ExtraKind::of(&source.link.settings) {
         let mut follower = ExtraFollower::new(kind);
         let rounds = async {
-            match follower.round(source, target).await {
+            match follower.round(source, target, RoundDepth::Regular).await {
                 // The worker may have made the same change at the same time.
-                Err(_) => follower.round(source, target).await,
+                Err(_) => follower.round(source, target, RoundDepth::Regular).await,
                 done => done,
             }
         };

@@ -80,7 +80,7 @@ mod tests {
     fn a_link_is_unhealthy_while_a_topic_should_follow_and_does_not() {
         let health = || LinkHealth { problems: vec!["a conflict".into()], ..LinkHealth::default() };
         let troubled = |job| ObservedLink {
-            checkpoint: LinkCheckpoint { health: health(), progress: None },
+            checkpoint: LinkCheckpoint { health: health(), ..LinkCheckpoint::default() },
             stopped: [("t".to_owned(), "recreated".to_owned())].into(),
             ..link(job)
         };

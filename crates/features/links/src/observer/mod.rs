@@ -11,8 +11,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ottla_control_api::view::{ClusterView, TopicInfo};
 use ottla_control_api::{
-    CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, MirrorConfigs, TypedCalls as _,
-    queries,
+    CallError, ControlPlane, JobStatus, JobSummary, LINK_JOB_KIND, LINK_PART_SEPARATOR,
+    MirrorConfigs, TypedCalls as _, queries,
 };
 use ottla_model::counted;
 use ottla_monitor::health::Finding;
@@ -86,7 +86,7 @@ impl ObservedLink {
 
     fn facts(&self) -> Option<JobFacts> {
         let mut facts = self.stored.clone()?;
-        let LinkCheckpoint { health, progress } = &self.checkpoint;
+        let LinkCheckpoint { health, progress, .. } = &self.checkpoint;
         match self.error() {
             _ if self.is_switched() => facts.activity = JobActivity::Stopped,
             Some(error) => facts.activity = JobActivity::failing(error),
@@ -147,6 +147,7 @@ impl ObservedLinks {
         view.topics.iter().for_each(|topic| links.add_topic(topic));
         for listed in jobs {
             if *listed.kind == *LINK_JOB_KIND
+                && !listed.name.contains(LINK_PART_SEPARATOR)
                 && let Some(status) = control.ask(queries::job(listed.job)).await?
             {
                 links.add_job(&status);
@@ -208,7 +209,7 @@ fn stored_facts(status: &JobStatus) -> JobFacts {
         failing_id: "link_failing",
         failing_remedy: "repair the access to its source, or fail over if the source is lost",
         behind_id: "link_lagging",
-        behind_remedy: "unless this is its first copy, raise its rate, or divide its topics among links",
+        behind_remedy: "unless this is its first copy, raise its rate and its quota at the source, or add brokers",
         reports_lasting_failures: true,
         unassigned_time: LINK_UNASSIGNED_MAX,
         ..JobRules::new(LINK_JOB_KIND)
@@ -281,7 +282,7 @@ mod tests {
     use super::*;
 
     fn links(job: LinkJobState, health: LinkHealth) -> ObservedLinks {
-        let checkpoint = LinkCheckpoint { health, progress: None };
+        let checkpoint = LinkCheckpoint { health, ..LinkCheckpoint::default() };
         let link =
             ObservedLink { job, checkpoint, mirrors: vec!["t".into()], ..Default::default() };
         ObservedLinks { by_name: [("east".to_owned(), link)].into(), ..Default::default() }

@@ -13,12 +13,13 @@ use ottla_model::{Offset, ProducerId};
 use ottla_wire::batch::{self, BatchHeader};
 use ottla_wire::batch_error::BatchError;
 use ottla_wire::fetched::end_of;
+use tokio::time::Instant;
 
 use super::{
     EARLIEST, SourceCluster, SourceConnection, SourcePartition, check_source_code, legacy,
 };
 use crate::error::{LinkError, LinkResult};
-use crate::limits::{CONVERTED_BYTES, PARTITION_BYTES};
+use crate::limits::{CONVERTED_BYTES, PARTITION_BYTES, THROTTLE_MAX};
 
 /// The first version that names topics by their ids.
 const WITH_IDS: i16 = 13;
@@ -49,6 +50,8 @@ pub struct SourcePart {
     pub records: Bytes,
     /// The producer and the first offset of each aborted transaction.
     pub aborted: Vec<(i64, i64)>,
+    /// Whether the leader's log has the copied records, although its high watermark is below their end.
+    pub is_held_back: bool,
 }
 
 /// The whole batches of a response, up to the first error. Messages of the old formats become batches, as far as
@@ -92,7 +95,7 @@ impl SourcePart {
 }
 
 impl SourceConnection {
-    /// Returns a part for each partition. Those of one topic follow each other.
+    /// Returns a part for each partition, or none if a quota has refused the fetch. Those of one topic follow each other.
     pub async fn fetch(
         &mut self,
         wanted: &[SourceFetch],
@@ -102,6 +105,13 @@ impl SourceConnection {
         let version = self.version::<FetchRequest>(11..=WITH_IDS - i16::from(!has_ids))?;
         let response = self.call(version..=version, &request(wanted, terms, version)).await?;
         check_source_code("cannot fetch", response.error_code)?;
+        if response.throttle_time_ms > 0 {
+            let pause = Duration::from_millis(response.throttle_time_ms.unsigned_abs().into());
+            self.throttled_until = Some(Instant::now() + pause.min(THROTTLE_MAX));
+            if response.responses.is_empty() {
+                return Ok(Vec::new());
+            }
+        }
         let mut found = BTreeMap::new();
         for topic in &response.responses {
             let key = (topic.topic_id, topic.topic.as_str());
@@ -124,6 +134,7 @@ impl SourceConnection {
                 high_watermark: Offset(data.high_watermark),
                 records: data.records.clone().unwrap_or_default(),
                 aborted: aborted.map(|one| (one.producer_id.0, one.first_offset)).collect(),
+                is_held_back: false,
             })
         };
         let mut parts: Vec<SourcePart> = wanted.iter().map(part_of).collect::<LinkResult<_>>()?;
@@ -165,10 +176,37 @@ impl SourceCluster {
     /// Reads the decided records of one partition, without a wait.
     pub async fn read(&mut self, wanted: SourceFetch, bytes_max: usize) -> LinkResult<SourcePart> {
         let terms = FetchTerms { bytes_max, wait: Duration::ZERO, is_committed_only: true };
-        let mut connection = self.take(Some(wanted.partition.leader())).await?;
-        let part = connection.fetch(std::slice::from_ref(&wanted), terms).await?.remove(0);
-        self.give_back(connection);
+        self.read_one(wanted, terms).await
+    }
+
+    /// Reads the first batch from an offset on, whether it is decided or not.
+    pub async fn read_uncommitted(&mut self, wanted: SourceFetch) -> LinkResult<SourcePart> {
+        self.read_one(
+            wanted,
+            FetchTerms { bytes_max: 1, wait: Duration::ZERO, is_committed_only: false },
+        )
+        .await
+    }
+
+    async fn read_one(&mut self, wanted: SourceFetch, terms: FetchTerms) -> LinkResult<SourcePart> {
+        let part = self.read_all(std::slice::from_ref(&wanted), terms).await?.remove(0);
         check_source_code(wanted.partition, part.error_code).map(|()| part)
+    }
+
+    /// Reads partitions that have the same leader. It waits for the link's quota.
+    pub async fn read_all(
+        &mut self,
+        wanted: &[SourceFetch],
+        terms: FetchTerms,
+    ) -> LinkResult<Vec<SourcePart>> {
+        let mut connection = self.take(Some(wanted[0].partition.leader())).await?;
+        loop {
+            let parts = connection.fetch(wanted, terms).await?;
+            if !parts.is_empty() {
+                self.give_back(connection);
+                return Ok(parts);
+            }
+        }
     }
 
     /// The producers whose last batch between two offsets has records of a transaction.

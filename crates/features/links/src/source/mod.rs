@@ -5,12 +5,14 @@ mod fetch;
 mod groups;
 mod legacy;
 mod offsets;
+mod points;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use futures_util::{StreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, MetadataRequest};
@@ -18,14 +20,16 @@ use kafka_protocol::protocol::Request;
 use ottla_client::cluster::broker_addresses;
 use ottla_client::kafka::{KafkaClient, error_text, topic_name};
 use ottla_model::{HostPort, LeaderEpoch, printable};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 pub use self::configs::SourceConfigs;
 pub use self::fetch::{FetchTerms, SourceFetch, SourcePart, whole_batches};
 pub use self::groups::SourceGroup;
 pub use self::offsets::{EARLIEST, LATEST};
+pub use self::points::SourcePoint;
 use crate::error::{LinkError, LinkResult};
-use crate::limits::TOPICS_PER_REQUEST;
+use crate::limits::{CALLS_AT_ONCE, TOPICS_PER_REQUEST};
 use crate::settings::CheckedLink;
 
 /// A topic of the source.
@@ -37,6 +41,8 @@ pub struct SourceTopic {
     pub is_internal: bool,
     /// The broker that leads each partition; negative for none.
     pub leaders: Vec<i32>,
+    /// The leader epoch of each partition.
+    pub epochs: Vec<i32>,
 }
 
 /// A partition of the source.
@@ -78,6 +84,8 @@ impl Display for SourcePartition {
 pub struct SourceConnection {
     client: KafkaClient,
     versions: BTreeMap<i16, RangeInclusive<i16>>,
+    /// The end of the pause that a quota has asked for. Kafka reads no request of the connection until then.
+    throttled_until: Option<Instant>,
 }
 
 impl SourceConnection {
@@ -86,7 +94,7 @@ impl SourceConnection {
         let mut client = Box::pin(KafkaClient::connect(&link.context, brokers)).await?;
         let offered = client.call(0, &ApiVersionsRequest::default()).await?.api_keys;
         let versions = offered.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
-        let mut connection = Self { client, versions: versions.collect() };
+        let mut connection = Self { client, versions: versions.collect(), throttled_until: None };
         if let Some(expected) = &link.cluster {
             let found = connection.metadata(Some(&[])).await?.cluster;
             if found != *expected {
@@ -102,6 +110,10 @@ impl SourceConnection {
 
     pub fn address(&self) -> &HostPort {
         self.client.address()
+    }
+
+    pub fn throttled_until(&self) -> Option<Instant> {
+        self.throttled_until
     }
 
     /// The newest of these versions that the broker knows.
@@ -123,7 +135,25 @@ impl SourceConnection {
         request: &R,
     ) -> LinkResult<R::Response> {
         let version = self.version::<R>(known)?;
+        self.until_unthrottled().await;
         Ok(Box::pin(self.client.call(version, request)).await?)
+    }
+
+    /// The same for some short requests, in one round trip.
+    pub async fn call_all<R: Request>(
+        &mut self,
+        known: RangeInclusive<i16>,
+        requests: &[R],
+    ) -> LinkResult<Vec<R::Response>> {
+        let version = self.version::<R>(known)?;
+        self.until_unthrottled().await;
+        Ok(Box::pin(self.client.call_all(version, requests)).await?)
+    }
+
+    async fn until_unthrottled(&mut self) {
+        if let Some(until) = self.throttled_until.take() {
+            ottla_env::delay(until.saturating_duration_since(Instant::now())).await;
+        }
     }
 
     /// These topics, or all that the link may describe.
@@ -143,23 +173,31 @@ impl SourceConnection {
         };
         for topic in response.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
             let mut leaders = vec![-1; topic.partitions.len()];
+            let mut epochs = leaders.clone();
             for partition in &topic.partitions {
                 let place = leaders.get_mut(partition.partition_index as usize);
                 place.into_iter().for_each(|leader| *leader = partition.leader_id.0);
+                let place = epochs.get_mut(partition.partition_index as usize);
+                place.into_iter().for_each(|epoch| *epoch = partition.leader_epoch);
                 metadata.leader_epoch =
                     metadata.leader_epoch.max(LeaderEpoch(partition.leader_epoch));
             }
             let name: Arc<str> = printable(topic.name.as_deref().map_or("", |name| name)).into();
             let is_internal = topic.is_internal;
-            let topic =
-                SourceTopic { name: name.clone(), id: topic.topic_id, is_internal, leaders };
+            let topic = SourceTopic {
+                name: name.clone(),
+                id: topic.topic_id,
+                is_internal,
+                leaders,
+                epochs,
+            };
             metadata.topics.insert(name, Arc::new(topic));
         }
         Ok(metadata)
     }
 }
 
-/// Connections to the brokers of the source, for one request at a time.
+/// Connections to the brokers of the source, for one request to each at a time.
 pub struct SourceCluster {
     pub link: Arc<CheckedLink>,
     /// As of the last metadata.
@@ -238,12 +276,50 @@ impl SourceCluster {
             addresses.rotate_left(first);
             return SourceConnection::open(&self.link, &addresses).await;
         };
-        let unknown = || LinkError::of_source("a partition or a group has no leader at the moment");
-        let address = self.brokers.get(&broker).ok_or_else(unknown)?;
-        match self.idle.remove(address) {
-            Some(connection) => Ok(connection),
-            None => SourceConnection::open(&self.link, std::slice::from_ref(address)).await,
+        self.connect(broker).await
+    }
+
+    /// The idle connection to a broker, or the work that opens one.
+    fn connect(
+        &mut self,
+        broker: i32,
+    ) -> impl Future<Output = LinkResult<SourceConnection>> + use<> {
+        let address = self.brokers.get(&broker).cloned();
+        let idle = address.as_ref().and_then(|address| self.idle.remove(address));
+        let link = Arc::clone(&self.link);
+        async move {
+            match (idle, address) {
+                (Some(connection), _) => Ok(connection),
+                (None, Some(address)) => SourceConnection::open(&link, &[address]).await,
+                (None, None) => {
+                    Err(LinkError::of_source("a partition or a group has no leader at the moment"))
+                }
+            }
         }
+    }
+
+    /// Gives each broker its work at the same time, so that a large source takes no more round trips than a small one.
+    async fn at_brokers<W, T, F>(
+        &mut self,
+        work: Vec<(i32, W)>,
+        ask: fn(SourceConnection, W) -> F,
+    ) -> LinkResult<Vec<T>>
+    where
+        F: Future<Output = LinkResult<(SourceConnection, T)>>,
+    {
+        let mut calls = Vec::new();
+        for (broker, work) in work {
+            let connection = self.connect(broker);
+            calls.push(async move { ask(connection.await?, work).await });
+        }
+        let results: Vec<_> = stream::iter(calls).buffered(CALLS_AT_ONCE).collect().await;
+        let answers = results.into_iter().map(|result| {
+            let (connection, answer) = result?;
+            self.give_back(connection);
+            Ok(answer)
+        });
+        // All connections that still work are given back, also behind an error.
+        answers.collect::<Vec<_>>().into_iter().collect()
     }
 
     pub fn give_back(&mut self, connection: SourceConnection) {

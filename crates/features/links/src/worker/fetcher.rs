@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use ottla_jobs::JobReservation;
-use ottla_model::{HostPort, PartitionId};
+use ottla_model::{HostPort, Offset, PartitionId};
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::LinkResult;
@@ -23,12 +23,23 @@ pub struct BrokerFetch {
     pub ids: Vec<PartitionId>,
     /// One for each id.
     pub wanted: Vec<SourceFetch>,
+    /// One for each id.
+    pub copied: Vec<CopiedEnd>,
     /// Empty at the start, and afterwards the memory of the response.
     pub memory: JobReservation,
 }
 
+/// The end of the records that the copier has of a partition.
+#[derive(Clone, Copy)]
+pub struct CopiedEnd {
+    pub offset: Offset,
+    /// The leader epoch of the last of them. A new worker takes that of the present leader.
+    pub epoch: i32,
+}
+
 impl BrokerFetch {
-    /// Returns itself, and a part for each partition. One whose offset is out of range has the source's log start.
+    /// Returns itself, and a part for each partition, or none if it was throttled. A part whose offset is out of range has
+    /// the source's log start.
     pub async fn run(mut self) -> (Self, LinkResult<Vec<SourcePart>>) {
         sleep_until(self.not_before).await;
         let wanted = self.terms.bytes_max;
@@ -69,7 +80,33 @@ impl BrokerFetch {
                 }
             }
         }
+        self.find_held_back(&mut connection, &mut parts).await?;
         self.connection = Some(connection);
         Ok(parts)
+    }
+
+    /// A new leader of Kafka keeps its high watermark low while it lacks replicas. Its log then still has the copied epoch
+    /// up to the copied end, which it would not after a truncation.
+    async fn find_held_back(
+        &self,
+        connection: &mut SourceConnection,
+        parts: &mut [SourcePart],
+    ) -> LinkResult<()> {
+        let mut places = Vec::new();
+        let mut wanted = Vec::new();
+        for (place, (part, copied)) in parts.iter().zip(&self.copied).enumerate() {
+            let is_beyond = part.error_code == ResponseError::OffsetOutOfRange.code()
+                && part.log_start < copied.offset;
+            if is_beyond || (part.error_code == 0 && part.high_watermark < copied.offset) {
+                places.push(place);
+                wanted.push((self.wanted[place].partition.clone(), copied.epoch));
+            }
+        }
+        if !wanted.is_empty() {
+            for (place, end) in places.into_iter().zip(connection.epoch_ends(&wanted).await?) {
+                parts[place].is_held_back = end.is_some_and(|end| end >= self.copied[place].offset);
+            }
+        }
+        Ok(())
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use ottla_control_api::LinkHealth;
 use ottla_env::delay;
 use ottla_jobs::{JobError, JobRun};
-use ottla_model::{TimestampMs, TopicId};
+use ottla_model::{GroupId, TimestampMs, TopicId, printable};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::lag::LagMeasure;
 use super::{CopyPlan, LinkRun};
-use crate::checkpoint::{LinkCheckpoint, LinkProgress, SourceGap};
+use crate::checkpoint::{LinkCheckpoint, LinkProgress, NameSample, SourceGap};
 use crate::extras::ExtraKind;
 use crate::limits::{HEALTH_INTERVAL, IDLE_HEALTH_INTERVAL, PROBLEM_BYTES_MAX, PROBLEMS_MAX};
 
@@ -28,6 +28,7 @@ pub enum ProblemSubject {
     Configs,
     Groups,
     Tombstones,
+    Parts,
     Extras(ExtraKind),
 }
 
@@ -49,6 +50,7 @@ struct BoardNotes {
     problems: BTreeMap<ProblemSubject, Vec<String>>,
     /// The mirrors that the copier has given up, each with its reason.
     stops: BTreeMap<TopicId, String>,
+    groups_ahead: NameSample,
 }
 
 impl HealthBoard {
@@ -64,6 +66,7 @@ impl HealthBoard {
             fetch_error: None,
             problems: BTreeMap::new(),
             stops: BTreeMap::new(),
+            groups_ahead: earlier.groups_ahead,
         };
         Self { notes: Mutex::new(notes), stored_lost }
     }
@@ -133,6 +136,11 @@ impl HealthBoard {
         self.notes.lock().problems.insert(subject, lines);
     }
 
+    pub fn set_groups_ahead<'a>(&self, groups: impl Iterator<Item = &'a GroupId>) {
+        self.notes.lock().groups_ahead =
+            NameSample::of(groups.map(|group| printable(group.as_str())));
+    }
+
     pub fn stop(&self, topic: TopicId, reason: String) {
         self.notes.lock().stops.insert(topic, shortened(reason));
     }
@@ -154,6 +162,7 @@ impl HealthBoard {
         LinkCheckpoint {
             health: LinkHealth { problems: problems.collect(), ..notes.health.clone() },
             progress: Some(LinkProgress { error, ..notes.progress.clone() }),
+            groups_ahead: notes.groups_ahead.clone(),
         }
     }
 }
@@ -162,7 +171,12 @@ impl HealthBoard {
 fn interval_between(last: &LinkCheckpoint, next: &LinkCheckpoint) -> Duration {
     let urgent = |checkpoint: &LinkCheckpoint| {
         let lost = checkpoint.progress.as_ref().map(|progress| progress.lost);
-        (checkpoint.error().map(str::to_owned), checkpoint.knows_lag(), lost)
+        (
+            checkpoint.error().map(str::to_owned),
+            checkpoint.knows_lag(),
+            lost,
+            checkpoint.groups_ahead.count > 0,
+        )
     };
     if urgent(last) != urgent(next) || last.health.problems != next.health.problems {
         Duration::ZERO

@@ -73,6 +73,10 @@ pub async fn measure<Never>(shared: &LinkRun) -> Never {
         match measured {
             Ok((distances, now)) => {
                 failing_since = None;
+                let overtaken =
+                    distances.iter().filter(|partition| partition.copied < partition.start);
+                let overtaken = overtaken.map(|partition| partition.id).collect();
+                shared.change_slices(|slices| slices.with_overtaken(overtaken));
                 shared.board.set_lag(meter.add(&distances, began), &plan, now);
             }
             // A leader of the source moves within seconds.

@@ -4,19 +4,21 @@
 //! their upload, neither of which waits for memory. When the budget is busy, fetches and objects become smaller.
 
 use ottla_jobs::{JobMemoryAccount, JobReservation};
+use ottla_storage::merge::CopyBuffer;
 use tokio::time::Instant;
 
 use crate::limits::{EARLY_OBJECT_BYTES, FETCH_BYTES, OBJECT_LINGER, QUIET_FETCH_BYTES};
 
-/// The responses whose records are in the buffer.
+/// The records of an object before its upload, with the memory of their responses.
 #[derive(Default)]
-pub struct BufferedResponses {
+pub struct NextObject {
+    pub buffer: CopyBuffer,
     /// The time at which the buffer is uploaded; `None` while it is empty.
     pub due: Option<Instant>,
-    memory: Vec<JobReservation>,
+    pub memory: Vec<JobReservation>,
 }
 
-impl BufferedResponses {
+impl NextObject {
     /// Keeps the memory of a response that has added records.
     pub fn add(&mut self, memory: JobReservation, now: Instant) {
         self.due.get_or_insert(now + OBJECT_LINGER);

@@ -2,10 +2,12 @@
 //!
 //! | Module | Loop |
 //! | --- | --- |
-//! | `topics` | creates, grows, configures and stops mirrors; publishes the topics to copy |
+//! | `topics`, `resumption` | creates, grows, configures, stops and resumes mirrors; publishes the topics to copy |
 //! | `copier`, `partition`, `fetcher`, `memory` | copies records |
 //! | `tombstones` | checks compacted mirrors that the source's key compaction has overtaken |
-//! | `offsets` | copies the offsets of groups |
+//! | `offsets` | copies the offsets of groups, and the log starts |
+//! | `gate` | none: lets the transactions of an Ottla wait for the points that `offsets` reads |
+//! | `spread` | gives slices of a busy link's partitions to further jobs |
 //! | `extras` | copies ACLs, quotas and schemas |
 //! | `lag` | measures the distance from the source |
 //! | `health` | stores the lag and the problems as the job's checkpoint |
@@ -16,32 +18,40 @@
 mod copier;
 mod extras;
 mod fetcher;
+mod gate;
 mod health;
 mod lag;
 mod memory;
 mod offsets;
 mod partition;
+mod resumption;
+mod spread;
 mod tombstones;
 mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ottla_control_api::LINK_JOB_KIND;
-use ottla_format::command::WorkOwner;
+use ottla_control_api::{LINK_JOB_KIND, LINK_PART_SEPARATOR};
+use ottla_format::command::{JobDefinition, WorkOwner};
 use ottla_jobs::{
     Job, JobError, JobKind, JobMemoryAccount, JobProgress, JobRun, JobStep, JobTerms,
 };
-use ottla_model::{AclOperation, HostPort};
+use ottla_model::{AclOperation, HostPort, TopicId};
 use ottla_service::{MirrorService, Service};
 use ottla_storage::merge::{MergeLease, MergeParts};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::copier::Copier;
+use self::extras::SchemaBarrier;
+use self::gate::MarkerGate;
 use self::health::HealthBoard;
+pub use self::spread::delete_parts;
+use self::spread::{CopiedSlices, LinkPart};
 use self::tombstones::UncheckedMirrors;
 use crate::checkpoint::LinkCheckpoint;
 use crate::error::{LinkError, LinkResult};
@@ -81,8 +91,14 @@ struct LinkJob {
 struct CopyPlan {
     brokers: BTreeMap<i32, HostPort>,
     topics: Vec<MirroredTopic>,
+    /// The mirrors whose markers can wait for points: those of an Ottla, from feature level 16 on.
+    gated: BTreeSet<TopicId>,
     /// The topics that have a mirror, and that the source does not list.
     missing: Vec<String>,
+    /// A time before the source listed its topics, unless some of them are about to get a mirror or further partitions.
+    complete_at: Option<Instant>,
+    /// Whether the source writes all markers of a transaction at once, as Ottla does.
+    has_atomic_markers: bool,
 }
 
 impl CopyPlan {
@@ -104,6 +120,11 @@ struct LinkRun {
     is_plan_stale: Notify,
     board: HealthBoard,
     unchecked: UncheckedMirrors,
+    schemas: SchemaBarrier,
+    gate: MarkerGate,
+    slices: watch::Sender<Arc<CopiedSlices>>,
+    /// The bytes that the copier has got since the spread has last looked.
+    fetched_bytes: AtomicUsize,
     /// Each fetch and each check of tombstones has a separate account beside this one.
     memory: JobMemoryAccount,
 }
@@ -111,12 +132,21 @@ struct LinkRun {
 #[async_trait]
 impl Job for LinkJob {
     async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
-        let definition = run.definition().expect("a link is a stored job");
+        let job = run.job();
+        let own = run.definition().expect("a link is a stored job");
+        let mut definition = JobDefinition::clone(own);
+        let mut part = None;
+        if let Some((link, _)) = own.name.split_once(LINK_PART_SEPARATOR) {
+            let decoded = *part.insert(LinkPart::decode(&own.spec)?);
+            let mirrors = mirrors_of(&self.service, &owner_of(own)?)?;
+            definition =
+                JobDefinition::clone(&decoded.link(&mirrors, link, job).await?.entry.definition);
+        }
         let link = StoredLink::decode(&definition.spec)?.open(&definition.name, &self.secret)?;
         let shared = LinkRun {
             link: Arc::new(link),
             service: Weak::clone(&self.service),
-            owner: definition.owner.clone().ok_or(LinkError::invalid("the link has no owner"))?,
+            owner: owner_of(&definition)?,
             plan: watch::Sender::default(),
             is_plan_stale: Notify::new(),
             board: HealthBoard::new(
@@ -124,18 +154,34 @@ impl Job for LinkJob {
                 self.parts.random.u64(),
             ),
             unchecked: UncheckedMirrors::default(),
+            schemas: SchemaBarrier::default(),
+            gate: MarkerGate::default(),
+            slices: watch::Sender::new(Arc::new(
+                part.map_or_else(CopiedSlices::all, LinkPart::slices),
+            )),
+            fetched_bytes: AtomicUsize::new(0),
             memory: run.memory(),
         };
         shared.mirrors()?;
         let lease = MergeLease::of_run(run, &mut self.lease).ok_or(JobError::LeaseOver)?;
         let copier = Copier::new(&shared, &self.parts, &self.progress, lease);
+        let duties = async {
+            match part {
+                Some(part) => part.until_unwanted(&shared, job).await,
+                None => tokio::select! {
+                    biased;
+                    never = Box::pin(spread::manage(&shared, job)) => never,
+                    never = Box::pin(lag::measure(&shared)) => never,
+                    never = Box::pin(offsets::follow(&shared)) => never,
+                    never = Box::pin(tombstones::check(&shared)) => never,
+                },
+            }
+        };
         tokio::select! {
             biased;
             error = Box::pin(health::report(&shared, run)) => Err(error),
             never = Box::pin(topics::follow(&shared)) => never,
-            never = Box::pin(lag::measure(&shared)) => never,
-            never = Box::pin(offsets::follow(&shared)) => never,
-            never = Box::pin(tombstones::check(&shared)) => never,
+            error = Box::pin(duties) => Err(error),
             never = Box::pin(extras::follow(&shared)) => never,
             error = Box::pin(copier.run()) => Err(error),
         }
@@ -145,15 +191,23 @@ impl Job for LinkJob {
 impl LinkRun {
     /// The operations on this cluster, while the link's owner is its administrator.
     fn mirrors(&self) -> LinkResult<MirrorService> {
-        let service = self.service.upgrade().ok_or(LinkError::invalid("the node stops"))?;
-        let caller = service.caller_for(&self.owner, LINK_JOB_KIND)?;
-        service.mirrors(&caller, AclOperation::Alter).map_err(|_| {
-            LinkError::invalid(format!(
-                "its owner {} lacks ALTER on the cluster: create it again with --replace",
-                self.owner.principal
-            ))
-        })
+        mirrors_of(&self.service, &self.owner)
     }
+}
+
+fn owner_of(definition: &JobDefinition) -> LinkResult<WorkOwner> {
+    definition.owner.clone().ok_or(LinkError::invalid("the link has no owner"))
+}
+
+fn mirrors_of(service: &Weak<Service>, owner: &WorkOwner) -> LinkResult<MirrorService> {
+    let service = service.upgrade().ok_or(LinkError::invalid("the node stops"))?;
+    let caller = service.caller_for(owner, LINK_JOB_KIND)?;
+    service.mirrors(&caller, AclOperation::Alter).map_err(|_| {
+        LinkError::invalid(format!(
+            "its owner {} lacks ALTER on the cluster: create it again with --replace",
+            owner.principal
+        ))
+    })
 }
 
 /// The pause after a round that has begun at this time.

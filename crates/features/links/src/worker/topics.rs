@@ -14,8 +14,9 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use super::health::ProblemSubject;
+use super::resumption::{RECREATED, is_source_intact};
 use super::{CopyPlan, LinkRun, pause_after};
-use crate::configs::{copy_configs, followed};
+use crate::configs::{ConfigTerms, copy_configs};
 use crate::error::{LinkErrorKind, LinkResult};
 use crate::inventory::{
     LinkInventory, MirroredTopic, TopicRelation, check_active, conflict, source_identity,
@@ -30,12 +31,19 @@ struct TopicFollower<'a> {
     configs_due: Instant,
     /// The topics that are left out until then, so that their configs are not read in every round.
     postponed: BTreeMap<(Arc<str>, Uuid), Option<String>>,
+    /// `None` until the link has seen the configs of a topic.
+    is_source_ottla: Option<bool>,
 }
 
 pub async fn follow<Never>(shared: &LinkRun) -> Never {
     let source = SourceCluster::new(&shared.link);
-    let mut follower =
-        TopicFollower { shared, source, configs_due: Instant::now(), postponed: BTreeMap::new() };
+    let mut follower = TopicFollower {
+        shared,
+        source,
+        configs_due: Instant::now(),
+        postponed: BTreeMap::new(),
+        is_source_ottla: None,
+    };
     let mut has_failed = false;
     loop {
         let began = Instant::now();
@@ -61,27 +69,33 @@ impl TopicFollower<'_> {
     /// Returns whether it has changed topics, which the next plan has to show.
     async fn round(&mut self) -> LinkResult<bool> {
         let mirrors = self.shared.mirrors()?;
+        let began = Instant::now();
         let inventory = LinkInventory::take(&mut self.source, &mirrors).await?;
         self.shared.board.set_contact(Ok(mirrors.unrestricted().0.now()));
         let topics = inventory.mirrored();
-        let planned: BTreeSet<TopicId> = topics.iter().map(|topic| topic.local.id).collect();
-        let brokers = inventory.metadata.brokers.clone();
-        let missing = inventory.missing(&self.shared.link);
-        let plan = CopyPlan { brokers, topics: topics.clone(), missing };
-        self.shared.plan.send_replace(Arc::new(plan));
-        self.shared.board.retain_stops(|topic| planned.contains(&topic));
+        self.publish(&inventory, &topics, began);
+        if !self.shared.slices.borrow().is_main {
+            for topic in &topics {
+                if let Some(reason) = self.shared.board.stop_of(topic.local.id) {
+                    stop(&mirrors, &topic.local, &reason).await?;
+                }
+            }
+            return Ok(false);
+        }
         let epoch = inventory.metadata.leader_epoch;
         if epoch > mirrors.leader_epoch() {
             mirrors.change(MirrorChange::FollowEpoch(epoch)).await?;
         }
+        let mut has_changed = false;
         if Instant::now() >= self.configs_due {
             let began = Instant::now();
             self.postponed.clear();
             self.follow_configs(&mirrors, &topics).await?;
+            has_changed = Box::pin(self.resume_intact(&mirrors, &inventory)).await?;
             self.configs_due = Instant::now() + pause_after(began, SETTINGS_INTERVAL);
         }
         let mut problems = Vec::new();
-        let mut has_changed = self.create_new(&mirrors, &inventory).await?;
+        has_changed |= self.create_new(&mirrors, &inventory).await?;
         for (source, relation) in &inventory.topics {
             problems.extend(conflict(source, relation));
             match self.adjust(&mirrors, source, relation).await {
@@ -101,6 +115,50 @@ impl TopicFollower<'_> {
         Ok(has_changed)
     }
 
+    fn publish(&self, inventory: &LinkInventory, topics: &[MirroredTopic], listed_after: Instant) {
+        let is_pending = |(source, relation): &(Arc<SourceTopic>, TopicRelation)| match relation {
+            TopicRelation::New(_) => {
+                !self.postponed.contains_key(&(Arc::clone(&source.name), source.id))
+            }
+            TopicRelation::Mirrored(local) => (local.partitions as usize) < source.leaders.len(),
+            _ => false,
+        };
+        let mirrors = topics.iter().map(|topic| &topic.local);
+        let gated = mirrors.filter(|topic| topic.configs.contains_key(MirrorConfigs::GENERATION));
+        let plan = CopyPlan {
+            gated: gated.map(|topic| topic.id).collect(),
+            brokers: inventory.metadata.brokers.clone(),
+            topics: topics.to_vec(),
+            missing: inventory.missing(&self.shared.link),
+            complete_at: (!inventory.topics.iter().any(is_pending)).then_some(listed_after),
+            has_atomic_markers: self.is_source_ottla == Some(true),
+        };
+        self.shared.plan.send_replace(Arc::new(plan));
+        let planned: BTreeSet<TopicId> = topics.iter().map(|topic| topic.local.id).collect();
+        self.shared.board.retain_stops(|topic| planned.contains(&topic));
+    }
+
+    /// Lets the stopped mirrors continue whose source is intact. Returns whether there was one.
+    async fn resume_intact(
+        &mut self,
+        mirrors: &MirrorService,
+        inventory: &LinkInventory,
+    ) -> LinkResult<bool> {
+        let mut has_resumed = false;
+        for (source, relation) in &inventory.topics {
+            if let TopicRelation::Stopped(local) = relation
+                && is_source_intact(&mut self.source, mirrors, source, local).await == Ok(true)
+            {
+                tracing::info!(topic = %local.name, "a link continues a topic whose source is intact");
+                mirrors
+                    .change_configs(local, [(MirrorConfigs::STOPPED.to_owned(), None)].into())
+                    .await?;
+                has_resumed = true;
+            }
+        }
+        Ok(has_resumed)
+    }
+
     /// Grows or stops a mirror. Returns whether it has.
     async fn adjust(
         &self,
@@ -110,10 +168,7 @@ impl TopicFollower<'_> {
     ) -> Result<bool, ServiceError> {
         let total = source.leaders.len() as i32;
         match relation {
-            TopicRelation::Recreated(local) => {
-                stop(mirrors, local, "the source has deleted the topic and created it again")
-                    .await?;
-            }
+            TopicRelation::Recreated(local) => stop(mirrors, local, RECREATED).await?,
             TopicRelation::Mirrored(local) => match self.shared.board.stop_of(local.id) {
                 Some(reason) => stop(mirrors, local, &reason).await?,
                 None if local.partitions < total => mirrors.grow(local.id, total).await?,
@@ -140,7 +195,11 @@ impl TopicFollower<'_> {
             }
         }
         let names: Vec<Arc<str>> = new.iter().map(|(topic, _)| Arc::clone(&topic.name)).collect();
+        if names.is_empty() {
+            return Ok(false);
+        }
         let mut configs = self.source.configs(&names).await?;
+        let terms = ConfigTerms::of(mirrors, &self.shared.link).await?;
         let own_cluster = mirrors.unrestricted().0.cluster_id().to_string();
         let link = &*self.shared.link.name;
         let mut creations = Vec::new();
@@ -150,8 +209,9 @@ impl TopicFollower<'_> {
                 self.postponed.insert(key(&topic), None);
                 continue;
             }
-            let mut set =
-                followed(mirrors, &self.shared.link, name.as_str(), &configs, &BTreeMap::new());
+            self.is_source_ottla =
+                self.is_source_ottla.or((!configs.is_denied).then(|| configs.is_of_ottla()));
+            let mut set = terms.followed(name.as_str(), &configs, &BTreeMap::new());
             set.insert(MirrorConfigs::LINK.to_owned(), self.shared.link.name.to_string());
             let identity = source_identity(&inventory.metadata.cluster, topic.id);
             set.insert(MirrorConfigs::SOURCE.to_owned(), identity);
@@ -179,6 +239,10 @@ impl TopicFollower<'_> {
         mirrors: &MirrorService,
         topics: &[MirroredTopic],
     ) -> LinkResult<()> {
+        if let Some(topic) = topics.first().filter(|_| self.is_source_ottla.is_none()) {
+            let configs = self.source.configs(std::slice::from_ref(&topic.source.name)).await?;
+            self.is_source_ottla = configs.values().next().map(|configs| configs.is_of_ottla());
+        }
         let denied = copy_configs(&mut self.source, mirrors, topics).await?;
         self.shared.board.set_problems(ProblemSubject::Configs, denied);
         Ok(())

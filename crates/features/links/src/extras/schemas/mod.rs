@@ -2,31 +2,33 @@
 //!
 //! # Requests
 //!
-//! A round asks the source for its outline: the subjects, and the highest id of each context. After a change of the
-//! outline it compares all subjects. Otherwise it compares a few in turn, which finds the soft deletion of one version
-//! and a changed config.
+//! A round asks the source for its outline: the subjects, and the highest id of each context. It compares the subjects
+//! that are new or have a new id, and a few others in turn, which finds the soft deletion of one version and a changed
+//! config. A look for new schemas asks only for the highest ids, and is followed by a round if they differ.
 //!
 //! # Conflicts
 //!
 //! No version and no id is overwritten. A subject whose versions differ here gets no further ones, and neither do the
 //! schemas that refer to it. Modes and permanent deletions do not follow.
 //!
+//! After a reversal, such a subject is one that both sites have continued. It gets the source's schemas as further
+//! versions, because the source's records need their ids.
+//!
 //! | Module | Task |
 //! | --- | --- |
 //! | `names` | the name of a subject here |
+//! | `outline` | the subjects and the highest ids of the source, and their changes |
 //! | `versions` | compares the versions of one subject, and writes the difference |
 
 mod names;
+mod outline;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_client::failure::Failure;
-use ottla_client::registry::{
-    RegistryClient, RegistryFailure, RegistryUrl, RemoteConfig, RemoteVisibility, VersionChoice,
-    context_prefix,
-};
+use ottla_client::registry::{RegistryClient, RegistryFailure, RegistryUrl, RemoteConfig};
 use ottla_model::printable;
 use ottla_registry::{
     Registry, RegistryCall, RegistryError, RegistryErrorKind, SettingSource, SubjectConfig,
@@ -35,9 +37,10 @@ use ottla_registry::{
 use serde_json::Value;
 
 use self::names::SubjectNames;
+use self::outline::RegistryOutline;
 use self::versions::SubjectWork;
-use super::ExtrasTarget;
 use super::ledger::{CopyLedger, EntryChanges};
+use super::{ExtrasTarget, RoundDepth};
 use crate::error::{LinkError, LinkResult};
 use crate::inventory::check_active;
 use crate::limits::{REGISTRY_CALLS_AT_ONCE, SUBJECTS_PER_ROUND};
@@ -57,22 +60,13 @@ pub struct SchemaFollower {
     problems: BTreeMap<String, Vec<String>>,
 }
 
-/// The part of a registry that few requests tell.
-#[derive(PartialEq)]
-struct RegistryOutline {
-    /// With the soft-deleted ones.
-    subjects: BTreeSet<String>,
-    live: BTreeSet<String>,
-    /// The highest id of each context, by its prefix, if the registry tells it.
-    last_ids: BTreeMap<String, Option<i32>>,
-}
-
 /// Both registries in one round.
 struct RegistryPair<'a> {
     source: &'a RegistryClient,
     here: RegistryCall<'a>,
     names: SubjectNames<'a>,
     target: ExtrasTarget<'a>,
+    is_reversed: bool,
 }
 
 impl SchemaFollower {
@@ -81,18 +75,51 @@ impl SchemaFollower {
         &mut self,
         link: &CheckedLink,
         target: ExtrasTarget<'_>,
+        depth: RoundDepth,
     ) -> LinkResult<Vec<String>> {
         let source = self.source.clone().map_or_else(|| client_of(link), Ok)?;
         self.source = Some(source.clone());
         let caller = target.mirrors.unrestricted().1;
         let registry = Registry::new(target.service_of(link).clone());
         let names = SubjectNames { link: &link.name, prefix: &link.settings.prefix };
-        let pair = RegistryPair { source: &source, here: registry.call(caller), names, target };
+        let pair = RegistryPair {
+            source: &source,
+            here: registry.call(caller),
+            names,
+            target,
+            is_reversed: link.is_reversed,
+        };
+        if let Some(outline) = self.outline.as_ref().filter(|_| depth == RoundDepth::NewSchemas)
+            && Box::pin(outline.has_all_ids(&source)).await?
+        {
+            return Ok(self.lines());
+        }
+        let was_complete = self.outline.is_some();
+        let before = self.lines().len();
+        Box::pin(self.compare(&pair)).await?;
+        if was_complete && self.lines().len() > before {
+            // A new schema may refer to a version that has no new id.
+            self.outline = None;
+            Box::pin(self.compare(&pair)).await?;
+        }
+        Ok(self.lines())
+    }
 
-        let mut ledger = CopyLedger::<String, String>::open(target, "schema-config").await?;
-        let outline = Box::pin(pair.outline()).await?;
+    fn lines(&self) -> Vec<String> {
+        self.problems.values().flatten().cloned().collect()
+    }
+
+    async fn compare(&mut self, pair: &RegistryPair<'_>) -> LinkResult<()> {
+        let source = pair.source;
+        let mut ledger = CopyLedger::<String, String>::open(pair.target, "schema-config").await?;
+        let outline =
+            Box::pin(RegistryOutline::take(source, pair.names, self.outline.as_ref())).await?;
         Box::pin(pair.raise_last_ids(&outline)).await?;
-        let subjects = self.due(&outline);
+        let changed = match &self.outline {
+            Some(earlier) => Box::pin(outline.changed_since(earlier, source)).await?,
+            None => None,
+        };
+        let subjects = self.due(&outline, changed);
         let mut comparisons = Vec::new();
         for subject in &subjects {
             comparisons.push(Box::pin(pair.compare(subject)));
@@ -124,18 +151,23 @@ impl SchemaFollower {
             self.problems.entry(scope).or_default().push(line);
         }
         self.outline = Some(outline);
-        Ok(self.problems.values().flatten().cloned().collect())
+        Ok(())
     }
 
-    /// The subjects to compare in this round.
-    fn due(&mut self, outline: &RegistryOutline) -> BTreeSet<String> {
+    /// The subjects to compare in this round. `changed` is `None` if any may have changed.
+    fn due(
+        &mut self,
+        outline: &RegistryOutline,
+        changed: Option<BTreeSet<String>>,
+    ) -> BTreeSet<String> {
         let count = outline.subjects.len();
-        if self.outline.as_ref() != Some(outline) || count <= SUBJECTS_PER_ROUND {
+        let Some(mut due) = changed.filter(|_| count > SUBJECTS_PER_ROUND) else {
             return outline.subjects.clone();
-        }
+        };
         let first = self.turn % count;
         self.turn = first + SUBJECTS_PER_ROUND;
-        outline.subjects.iter().cycle().skip(first).take(SUBJECTS_PER_ROUND).cloned().collect()
+        due.extend(outline.subjects.iter().cycle().skip(first).take(SUBJECTS_PER_ROUND).cloned());
+        due
     }
 }
 
@@ -149,28 +181,6 @@ fn client_of(link: &CheckedLink) -> Result<RegistryClient, Failure> {
 type ConfigProblems = Vec<(String, String)>;
 
 impl RegistryPair<'_> {
-    async fn outline(&self) -> LinkResult<RegistryOutline> {
-        let mut subjects = self.source.subjects(RemoteVisibility::WithDeleted).await?;
-        subjects.retain(|subject| self.names.follows(subject));
-        let live = self.source.subjects(RemoteVisibility::Live).await?;
-        // A registry tells the highest id of a context together with any of its schemas.
-        let mut samples = BTreeMap::new();
-        for subject in subjects.iter().chain(subjects.intersection(&live)) {
-            samples.insert(context_prefix(subject), subject);
-        }
-        let mut last_ids = BTreeMap::from([(String::new(), None)]);
-        for (context, subject) in samples {
-            let sample =
-                self.source.version(subject, VersionChoice::Latest, RemoteVisibility::WithDeleted);
-            let last_id = match sample.await {
-                Err(refused) if refused.failure.is_not_found() => None,
-                sample => self.source.last_id(&sample?).await?,
-            };
-            last_ids.insert(context.to_owned(), last_id);
-        }
-        Ok(RegistryOutline { subjects, live, last_ids })
-    }
-
     /// Records may have any id that the source has assigned, so this registry must not assign it.
     async fn raise_last_ids(&self, outline: &RegistryOutline) -> LinkResult<()> {
         for (context, id) in &outline.last_ids {
@@ -288,16 +298,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unchanged_registry_is_compared_in_turns_and_a_changed_one_at_once() {
-        let outline = |last_id| RegistryOutline {
-            subjects: (0..25).map(|number| format!("s{number}")).collect(),
-            live: BTreeSet::new(),
-            last_ids: [(String::new(), Some(last_id))].into(),
-        };
-        let mut follower = SchemaFollower { outline: Some(outline(7)), ..Default::default() };
-        let rounds = [(); 3].map(|()| follower.due(&outline(7)));
+    fn unchanged_subjects_are_compared_in_turns_and_changed_ones_at_once() {
+        let subjects: BTreeSet<String> = (0..25).map(|number| format!("s{number}")).collect();
+        let outline = RegistryOutline { subjects: subjects.clone(), ..RegistryOutline::default() };
+        let mut follower = SchemaFollower::default();
+        let rounds = [(); 3].map(|()| follower.due(&outline, Some(BTreeSet::new())));
         assert!(rounds.iter().all(|due| due.len() == SUBJECTS_PER_ROUND));
-        assert_eq!(rounds.into_iter().flatten().collect::<BTreeSet<_>>(), outline(7).subjects);
-        assert_eq!(follower.due(&outline(8)), outline(8).subjects);
+        assert_eq!(rounds.into_iter().flatten().collect::<BTreeSet<_>>(), subjects);
+        assert!(follower.due(&outline, Some(["s9".to_owned()].into())).contains("s9"));
+        assert_eq!(follower.due(&outline, None), subjects);
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct SubjectWork {
     pub is_foreign: bool,
     pub problems: Vec<String>,
     imports: Vec<RemoteVersion>,
+    /// Whether the imports get the next version numbers here, instead of their own.
+    is_renumbered: bool,
     deletions: Vec<i32>,
     /// The reason of the last refusal of each version.
     refusals: BTreeMap<i32, String>,
@@ -91,6 +93,9 @@ impl RegistryPair<'_> {
             if let Some(own) = own
                 && let Some(reason) = Box::pin(self.difference(&work.name, &version, *own)).await?
             {
+                if self.is_reversed && own.id != version.id {
+                    return Box::pin(self.continued_at_both_sites(work, &present)).await;
+                }
                 work.note(
                     number,
                     &format!("{reason}: delete the subject here permanently to copy it"),
@@ -119,6 +124,25 @@ impl RegistryPair<'_> {
             work.deletions.extend(is_replaced.then_some(*number));
         }
         Ok(work)
+    }
+
+    /// The work on a subject to which each site has added other versions since a failover.
+    async fn continued_at_both_sites(
+        &self,
+        work: SubjectWork,
+        present: &BTreeMap<i32, PresentVersion>,
+    ) -> LinkResult<SubjectWork> {
+        let mut imports =
+            self.source.own_versions(&work.subject, RemoteVisibility::WithDeleted).await?;
+        imports.retain(|version| present.values().all(|own| own.id != version.id));
+        imports.sort_by_key(|version| version.version);
+        Ok(SubjectWork {
+            is_foreign: true,
+            is_renumbered: true,
+            imports,
+            deletions: Vec::new(),
+            ..work
+        })
     }
 
     /// The versions of a subject here. Only a list of schemas follows no alias.
@@ -274,7 +298,9 @@ impl RegistryPair<'_> {
         if write == VersionWrite::Import {
             for version in std::mem::take(&mut work.imports) {
                 work.refusals.remove(&version.version);
-                if let Some(reason) = self.import(&work.name, &version).await? {
+                let number = if work.is_renumbered { 0 } else { version.version };
+                let numbered = RemoteVersion { version: number, ..version.clone() };
+                if let Some(reason) = self.import(&work.name, &numbered).await? {
                     work.refusals.insert(version.version, reason);
                     work.imports.push(version);
                 }

@@ -5,6 +5,8 @@
 //! After an unclean election or a restore, a source can have other records at offsets that are copied, and may have grown
 //! past them before anybody looks. So a partition is *unverified* after every start, error and change of the leader epoch.
 //! Its next fetch then begins at the last copied offset, and the copy continues only if that batch is the one that is here.
+//!
+//! A source that ends before the copy has truncated it, unless its leader epochs show that only the high watermark is low.
 
 mod gaps;
 
@@ -18,6 +20,8 @@ use ottla_wire::fetched::end_of;
 use tokio::time::Instant;
 
 use self::gaps::CompactionGaps;
+use super::fetcher::CopiedEnd;
+use super::resumption::TRUNCATED;
 use crate::limits::SHORTER_SOURCE_MAX;
 use crate::source::{SourcePart, SourcePartition};
 
@@ -113,6 +117,14 @@ impl FollowedPartition {
         self.resumes_at.unwrap_or(self.end.offset.plus(-i64::from(looks_back)))
     }
 
+    pub fn copied_end(&self) -> CopiedEnd {
+        let present = self.source.topic.epochs[self.source.index as usize];
+        CopiedEnd {
+            offset: self.end.offset,
+            epoch: self.leader_epoch.filter(|epoch| *epoch >= 0).unwrap_or(present),
+        }
+    }
+
     /// Whether it has all records that the source had at the last response.
     pub fn is_complete(&self) -> bool {
         self.is_verified && self.end.offset >= self.seen_end
@@ -126,10 +138,17 @@ impl FollowedPartition {
         buffer: &mut CopyBuffer,
     ) -> PartVerdict {
         let is_outside = part.error_code == ResponseError::OffsetOutOfRange.code();
-        if part.error_code != 0 && !is_outside {
+        let is_held_back = part.is_held_back && !(is_outside && part.log_start > self.wanted());
+        if is_held_back || (part.error_code != 0 && !is_outside) {
+            self.shorter_since = None;
             self.is_verified = false;
             let since = self.failing.map_or_else(Instant::now, |(_, since)| since);
-            self.failing = Some((part.error_code, since));
+            let code = if is_held_back {
+                ResponseError::NotEnoughReplicas.code()
+            } else {
+                part.error_code
+            };
+            self.failing = Some((code, since));
             return PartVerdict::Retry;
         }
         self.failing = None;
@@ -153,10 +172,7 @@ impl FollowedPartition {
 
     /// The reason to stop when the source lacks copied records, or has others in their place.
     pub fn truncation(&self) -> String {
-        format!(
-            "partition {}: the source has truncated records that are copied, below offset {}",
-            self.source.index, self.end.offset
-        )
+        format!("partition {}{TRUNCATED}, below offset {}", self.source.index, self.end.offset)
     }
 
     /// The source has deleted the wanted offset. Its log start can be inside a batch, so the gap waits for that batch.

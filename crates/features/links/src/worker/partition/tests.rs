@@ -16,6 +16,7 @@ fn followed(end: i64) -> FollowedPartition {
         id: Default::default(),
         is_internal: false,
         leaders: vec![1],
+        epochs: vec![4],
     };
     let end = Offset(end);
     let bounds = PartitionBounds { log_start: Offset(0), high_watermark: end, last_stable: end };
@@ -81,6 +82,20 @@ async fn a_source_may_be_shorter_only_for_a_moment() {
     assert_eq!(accept(&mut partition, &shorter), PartVerdict::Retry);
     tokio::time::advance(SHORTER_SOURCE_MAX).await;
     assert!(matches!(accept(&mut partition, &shorter), PartVerdict::Stop(_)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_high_watermark_that_is_held_back_is_no_truncation() {
+    let mut partition = followed(10);
+    assert_eq!(partition.copied_end().epoch, 4);
+    let held =
+        SourcePart { high_watermark: Offset(8), is_held_back: true, ..SourcePart::default() };
+    for _ in 0..3 {
+        assert_eq!(accept(&mut partition, &held), PartVerdict::Retry);
+        tokio::time::advance(SHORTER_SOURCE_MAX).await;
+    }
+    assert_eq!(accept(&mut partition, &part(&[(9, 3, 5), (10, 4, 7)])), PartVerdict::Continue);
+    assert_eq!(partition.wanted(), Offset(11));
 }
 
 #[test]

@@ -2,37 +2,48 @@
 //!
 //! Commits follow the order of the objects. One that a partition refuses, or whose reply is lost, makes the copier drop all
 //! that it holds, and continue from the ends in the state.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | this one | fetches, and buffers the records |
+//! | `collector` | keeps back the records that wait for a point of the source |
+//! | `commits` | uploads and commits |
+
+mod collector;
+mod commits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
-use futures_util::{FutureExt as _, StreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
+use kafka_protocol::ResponseError;
 use ottla_client::kafka::error_text;
 use ottla_control_api::view::TopicInfo;
-use ottla_format::command::AppendCopies;
 use ottla_jobs::{JobError, JobProgress};
-use ottla_model::{Offset, PartitionId, TopicId};
-use ottla_service::{IsolationLevel, MirrorService, ServiceErrorKind};
-use ottla_storage::merge::{CopyBuffer, MergeError, MergeLease, MergeParts};
-use ottla_wire::batch;
+use ottla_model::{PartitionId, TopicId};
+use ottla_storage::merge::{MergeError, MergeLease, MergeParts};
 use tokio::time::{Instant, sleep_until};
 
+use self::collector::{AdmittedPart, PointCollector, has_commit};
+use self::commits::ReadyCommit;
 use super::fetcher::BrokerFetch;
 use super::health::ProblemSubject;
-use super::memory::{BufferedResponses, covers, is_in_the_way, next_fetch_bytes};
+use super::memory::{NextObject, covers, next_fetch_bytes};
 use super::partition::{FollowedPartition, PartVerdict};
 use super::{CopyPlan, LinkRun};
 use crate::checkpoint::SourceGap;
 use crate::error::{LinkError, LinkResult};
 use crate::limits::{
     CALLS_AT_ONCE, FETCH_BYTES, FETCH_PAUSE, FETCH_PAUSE_PER_PARTITION, FETCH_WAIT, FETCHES_BYTES,
-    HEALTH_INTERVAL, OBJECT_BYTES, PROBLEMS_MAX, RETRY_PAUSE, UPLOADS_MAX,
+    HEALTH_INTERVAL, OBJECT_BYTES, PROBLEMS_MAX, RETRY_PAUSE,
 };
-use crate::records::ComparedRecords;
+use crate::points::is_point_exact;
+use crate::records::agrees;
 use crate::source::{FetchTerms, SourceCluster, SourceConnection, SourceFetch, SourcePart};
 
 /// The interval at which lasting errors are noted.
@@ -52,9 +63,11 @@ pub struct Copier<'a> {
     partitions: BTreeMap<PartitionId, FollowedPartition>,
     brokers: BTreeMap<i32, BrokerLane>,
     fetches: FuturesUnordered<BoxFuture<'static, (BrokerFetch, LinkResult<Vec<SourcePart>>)>>,
-    buffer: CopyBuffer,
-    buffered: BufferedResponses,
-    uploads: FuturesOrdered<BoxFuture<'static, Result<AppendCopies, MergeError>>>,
+    next: NextObject,
+    uploads: FuturesOrdered<BoxFuture<'static, Result<ReadyCommit, MergeError>>>,
+    point: PointCollector,
+    /// The gate's count of passed markers at which the stored point was exact. `None` if the state knows that it is not.
+    exact_at: Option<u64>,
     /// The time from which the rate limit allows the next fetch.
     rate_allows: Instant,
 }
@@ -90,9 +103,10 @@ impl<'a> Copier<'a> {
             partitions: BTreeMap::new(),
             brokers: BTreeMap::new(),
             fetches: FuturesUnordered::new(),
-            buffer: CopyBuffer::default(),
-            buffered: BufferedResponses::default(),
+            next: NextObject::default(),
             uploads: FuturesOrdered::new(),
+            point: PointCollector::default(),
+            exact_at: None,
             rate_allows: Instant::now(),
         }
     }
@@ -100,12 +114,17 @@ impl<'a> Copier<'a> {
     /// Copies until this cluster fails, or the lease is over.
     pub async fn run(mut self) -> JobError {
         let mut plans = self.shared.plan.subscribe();
+        let mut slices = self.shared.slices.subscribe();
         let mut survey_due = Instant::now();
+        if let Err(error) = self.read_exactness().await {
+            return error.into();
+        }
         loop {
             self.progress.note();
             self.start_upload();
+            self.advance_point();
             self.start_fetches();
-            let upload_due = self.buffered.due.filter(|_| self.uploads.is_empty());
+            let upload_due = self.next.due.filter(|_| self.uploads.is_empty());
             let result = tokio::select! {
                 biased;
                 Some(uploaded) = self.uploads.next() => self.commit(uploaded).await,
@@ -113,10 +132,15 @@ impl<'a> Copier<'a> {
                     let plan = Arc::clone(&plans.borrow_and_update());
                     self.adopt(plan).await.map_err(JobError::from)
                 }
+                Ok(()) = slices.changed() => self.adopt(Arc::clone(&self.plan)).await.map_err(JobError::from),
+                goal = self.shared.gate.next_goal() => {
+                    self.point.aim_at(goal);
+                    Ok(())
+                }
                 () = sleep_until(survey_due) => {
                     survey_due = Instant::now() + SURVEY_INTERVAL;
                     self.survey();
-                    Ok(())
+                    Box::pin(self.tend_point()).await.map_err(JobError::from)
                 }
                 Some((fetch, parts)) = self.fetches.next() => {
                     self.receive(fetch, parts).await.map_err(JobError::from)
@@ -129,14 +153,31 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Follows the partitions of a plan. New ones begin at their ends in the state.
+    async fn read_exactness(&mut self) -> LinkResult<()> {
+        if self.shared.slices.borrow().is_main {
+            let is_exact = is_point_exact(&self.shared.mirrors()?, &self.shared.link.name).await?;
+            self.exact_at = is_exact.then(|| self.shared.gate.passed());
+        }
+        Ok(())
+    }
+
+    async fn tend_point(&mut self) -> LinkResult<()> {
+        self.mark_transactional().await?;
+        self.look_at_other_partitions().await
+    }
+
+    /// Follows the partitions of a plan that are in this worker's slices. New ones begin at their ends in the state.
     async fn adopt(&mut self, plan: Arc<CopyPlan>) -> LinkResult<()> {
         let board = &self.shared.board;
         let topics: Vec<_> =
             plan.topics.iter().filter(|one| board.stop_of(one.local.id).is_none()).collect();
+        let slices = Arc::clone(&self.shared.slices.borrow());
         let mut new = Vec::new();
         for topic in &topics {
-            if topic.partitions().any(|(id, _)| !self.partitions.contains_key(&id)) {
+            if topic
+                .partitions()
+                .any(|(id, _)| slices.has(&topic.local, id) && !self.partitions.contains_key(&id))
+            {
                 new.push(Arc::clone(&topic.local));
             }
         }
@@ -144,7 +185,7 @@ impl<'a> Copier<'a> {
         let mut known = std::mem::take(&mut self.partitions);
         for topic in topics {
             let segment_ms = topic.local.settings.segment_ms;
-            for (id, source) in topic.partitions() {
+            for (id, source) in topic.partitions().filter(|(id, _)| slices.has(&topic.local, *id)) {
                 let followed = match known.remove(&id) {
                     Some(followed) => Some(followed.moved_to(source)),
                     None => {
@@ -168,11 +209,13 @@ impl<'a> Copier<'a> {
     fn start_fetches(&mut self) {
         let is_idle = |broker: &&i32| self.brokers.get(broker).is_none_or(|lane| !lane.is_busy);
         let idle: BTreeSet<i32> = self.plan.brokers.keys().filter(is_idle).copied().collect();
-        if idle.is_empty() || self.buffer.bytes() >= OBJECT_BYTES {
+        if idle.is_empty() || self.next.buffer.bytes() >= OBJECT_BYTES {
             return;
         }
         let mut led: BTreeMap<i32, Vec<PartitionId>> = BTreeMap::new();
-        for (id, partition) in &self.partitions {
+        for (id, partition) in
+            self.partitions.iter().filter(|(id, _)| !self.point.held.contains(id))
+        {
             if let Some(leader) = partition.leader().filter(|leader| idle.contains(leader)) {
                 led.entry(leader).or_default().push(*id);
             }
@@ -205,6 +248,7 @@ impl<'a> Copier<'a> {
                 not_before: lane.not_before.max(self.rate_allows),
                 terms: FetchTerms { bytes_max, wait: FETCH_WAIT, is_committed_only: false },
                 wanted: wanted.collect(),
+                copied: ids.iter().map(|id| self.partitions[id].copied_end()).collect(),
                 ids,
                 memory: self.shared.memory.separate().empty_reservation(),
             };
@@ -242,15 +286,18 @@ impl<'a> Copier<'a> {
             }
         };
         let bytes: usize = parts.iter().map(|part| part.records.len()).sum();
-        let buffered = self.buffer.bytes();
+        let buffered = self.buffered_bytes();
+        let collected = self.point.object.buffer.bytes();
         let doubtful = self.accept(&mut fetch, &parts);
         let served = fetch.ids.iter().zip(&parts).filter(|(_, part)| !part.records.is_empty());
         let last_served = served.map(|(id, _)| *id).next_back();
         // A response without new records can be as large as any, and can come at once.
-        let is_full = bytes >= fetch.terms.bytes_max / 4 && self.buffer.bytes() > buffered;
+        let is_full = bytes >= fetch.terms.bytes_max / 4 && self.buffered_bytes() > buffered;
         let pause = FETCH_PAUSE + FETCH_PAUSE_PER_PARTITION * fetch.ids.len() as u32;
         self.brokers.entry(fetch.broker).and_modify(|lane| {
-            lane.not_before = if is_full { now } else { now + pause };
+            let throttled_until =
+                lane.connection.as_ref().and_then(SourceConnection::throttled_until);
+            lane.not_before = throttled_until.unwrap_or(if is_full { now } else { now + pause });
             lane.next_bytes = next_fetch_bytes(bytes, is_full);
             lane.last_served = last_served.or(lane.last_served);
         });
@@ -258,11 +305,19 @@ impl<'a> Copier<'a> {
             self.rate_allows =
                 self.rate_allows.max(now) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         }
-        if self.buffer.bytes() > buffered {
-            self.buffered.add(fetch.memory.take(), now);
+        if self.point.object.buffer.bytes() > collected {
+            self.point.object.add(fetch.memory.take(), now);
         }
+        if self.next.buffer.bytes() > buffered - collected {
+            self.next.add(fetch.memory.take(), now);
+        }
+        self.shared.fetched_bytes.fetch_add(self.buffered_bytes() - buffered, Ordering::Relaxed);
         self.note_gaps(&fetch).await?;
         self.compare(doubtful).await
+    }
+
+    fn buffered_bytes(&self) -> usize {
+        self.next.buffer.bytes() + self.point.object.buffer.bytes()
     }
 
     /// Finds the transactions that have vanished at the source, where a response may lack their markers.
@@ -288,6 +343,8 @@ impl<'a> Copier<'a> {
             let Some(topic) = self.compacted.get(&id.topic) else { continue };
             let Some(partition) = self.partitions.get_mut(id) else { continue };
             let complete_at = partition.is_complete().then_some(fetch.not_before);
+            let goal = self.point.goal.as_ref().filter(|_| self.point.held.contains(id));
+            let complete_at = complete_at.or(goal.map(|goal| goal.read_at));
             if partition.gaps.may_lack_tombstones(complete_at, delete_retention(topic)) {
                 self.shared.unchecked.add(&self.shared.mirrors()?, topic).await?;
             }
@@ -304,9 +361,10 @@ impl<'a> Copier<'a> {
         parts: &[SourcePart],
     ) -> Vec<(PartitionId, Bytes)> {
         let mut doubtful = Vec::new();
-        let buffered = self.buffer.bytes();
+        let buffered = self.buffered_bytes();
         let mut accepted = 0;
         let has_started = self.shared.board.has_started(self.plan.hash());
+        let is_main = self.shared.slices.borrow().is_main;
         for ((id, wanted), part) in fetch.ids.iter().zip(&fetch.wanted).zip(parts) {
             accepted += 1;
             // The partition may have moved to another lane, or have begun again.
@@ -314,8 +372,16 @@ impl<'a> Copier<'a> {
                 one.wanted() == wanted.offset && one.leader() == Some(fetch.broker)
             };
             let Some(partition) = self.partitions.get_mut(id).filter(is_current) else { continue };
+            let is_outside = part.error_code == ResponseError::OffsetOutOfRange.code();
+            if !is_main && is_outside && part.log_start > partition.end.offset {
+                // The main worker passes the gap. The next plan brings the partition back, at its new end.
+                let left =
+                    self.partitions.remove(id).filter(|left| left.committed < left.end.offset);
+                self.partitions.extend(left.map(|left| (*id, left.unplanned())));
+                continue;
+            }
             partition.began_at_zero |= has_started;
-            match partition.accept(*id, part, &mut self.buffer) {
+            match self.accept_part(*id, part) {
                 PartVerdict::Continue => {}
                 PartVerdict::Retry => self.shared.is_plan_stale.notify_one(),
                 PartVerdict::Compare(batch) => doubtful.push((*id, batch)),
@@ -326,13 +392,36 @@ impl<'a> Copier<'a> {
                 }
                 PartVerdict::Stop(reason) => self.stop(*id, reason),
             }
-            let added = self.buffer.bytes() - buffered;
+            let added = self.buffered_bytes() - buffered;
             if !covers(&mut fetch.memory, added) && added > 2 * fetch.terms.bytes_max {
                 break;
             }
         }
         fetch.ids.truncate(accepted);
         doubtful
+    }
+
+    /// Buffers the records of a followed partition, as far as the gate lets them pass.
+    fn accept_part(&mut self, id: PartitionId, part: &SourcePart) -> PartVerdict {
+        let partition = self.partitions.get_mut(&id).expect("the caller has found it");
+        let gate = &self.shared.gate;
+        let is_gated = self.plan.gated.contains(&id.topic) && !gate.is_open();
+        if !is_gated && !self.point.collected.contains(&id) {
+            let has_points = !self.plan.gated.is_empty() || self.exact_at.is_some();
+            if has_points && has_commit(part, partition.end.offset) {
+                gate.note_passed();
+            }
+            return partition.accept(id, part, &mut self.next.buffer);
+        }
+        let AdmittedPart { part, is_collected, is_cut } =
+            self.point.admit(id, partition.end.offset, part);
+        let buffer =
+            if is_collected { &mut self.point.object.buffer } else { &mut self.next.buffer };
+        let verdict = partition.accept(id, &part, buffer);
+        if is_cut && partition.is_verified && verdict == PartVerdict::Continue {
+            self.point.held.insert(id);
+        }
+        verdict
     }
 
     async fn compare(&mut self, doubtful: Vec<(PartitionId, Bytes)>) -> LinkResult<()> {
@@ -362,45 +451,6 @@ impl<'a> Copier<'a> {
         self.shared.board.stop(id.topic, reason);
         self.shared.is_plan_stale.notify_one();
         self.partitions.retain(|other, _| other.topic != id.topic);
-    }
-
-    /// Uploads a full buffer beside others, and one that has lingered after them.
-    fn start_upload(&mut self) {
-        let is_full = self.buffer.bytes() >= OBJECT_BYTES && self.uploads.len() < UPLOADS_MAX;
-        let is_due = self.buffered.due.is_some_and(|due| Instant::now() >= due)
-            || is_in_the_way(self.buffer.bytes(), &self.shared.memory);
-        if is_full || (is_due && self.uploads.is_empty()) {
-            let memory = std::mem::take(&mut self.buffered);
-            let upload =
-                std::mem::take(&mut self.buffer).upload(self.parts, self.progress, self.lease);
-            self.uploads.push_back(Box::pin(upload.inspect(move |_| drop(memory))));
-        }
-    }
-
-    async fn commit(&mut self, uploaded: Result<AppendCopies, MergeError>) -> Result<(), JobError> {
-        let append = uploaded?;
-        self.shared.board.until_gaps_stored().await;
-        let ends: Vec<(PartitionId, Offset)> = append
-            .output
-            .extents
-            .iter()
-            .map(|one| (one.partition, one.last_offset().plus(1)))
-            .collect();
-        let mirrors = self.shared.mirrors()?;
-        let admitted = mirrors.admit_copies(&append, || self.progress.note());
-        admitted.await.map_err(LinkError::from)?;
-        if mirrors.append(append).await? {
-            for (id, end) in ends {
-                self.partitions.entry(id).and_modify(|partition| partition.committed = end);
-            }
-            return Ok(());
-        }
-        self.uploads = FuturesOrdered::new();
-        self.buffer = CopyBuffer::default();
-        self.buffered = BufferedResponses::default();
-        self.partitions.clear();
-        self.shared.is_plan_stale.notify_one();
-        Ok(())
     }
 
     /// Notes the errors that have lasted.
@@ -436,32 +486,4 @@ impl<'a> Copier<'a> {
 /// The time for which the source of a mirror keeps tombstones and markers.
 fn delete_retention(topic: &TopicInfo) -> Duration {
     Duration::from_millis(topic.settings.compaction.delete_retention_ms.max(0).unsigned_abs())
-}
-
-/// Compares a batch of the source with the stored records at its last offset. Returns its header if they agree.
-async fn agrees(
-    mirrors: &MirrorService,
-    id: PartitionId,
-    theirs: Bytes,
-) -> LinkResult<(PartitionId, Option<batch::BatchHeader>)> {
-    let header = batch::parse(&theirs).map_err(LinkError::of_source)?;
-    let last = Offset(header.base_offset).plus(header.last_offset_delta.into());
-    let own = match mirrors.read(id, last, 1, IsolationLevel::ReadUncommitted).await {
-        Ok(own) => Bytes::from(own.records.pieces.concat()),
-        // Retention has removed them here, or the topic is gone.
-        Err(error)
-            if matches!(
-                error.kind,
-                ServiceErrorKind::OffsetOutOfRange | ServiceErrorKind::UnknownTopicId
-            ) =>
-        {
-            Bytes::new()
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let is_same = batch::parse(&own).is_ok_and(|own| own.crc == header.crc);
-    let decoded = |batches| ComparedRecords::of(batches, Vec::new()).ok();
-    let is_contradicted =
-        || decoded(&own).zip(decoded(&theirs)).is_none_or(|(own, theirs)| own.contradicts(&theirs));
-    Ok((id, (is_same || !is_contradicted()).then_some(header)))
 }

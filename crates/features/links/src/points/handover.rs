@@ -1,0 +1,315 @@
+//! The handover of a point's aliases, positions and pipelines, just before the mirrors become writable.
+//!
+//! # Documents that this cluster has already
+//!
+//! They may be those of an unrelated writer with the same name, and are then kept. They are replaced only if the source
+//! has got its own from this cluster in a later switch, or if no writer has changed them since an earlier attempt.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use futures_util::{StreamExt as _, stream};
+use ottla_control_api::JobSummary;
+use ottla_control_api::view::TopicInfo;
+use ottla_format::command::{DocumentRange, DocumentWrite, OwnedHold};
+use ottla_format::limits::OWNED_WRITES_MAX;
+use ottla_format::owned::{
+    NewTopicIds, OwnedChange, OwnedDocuments, OwnerKeys, PIPELINE_KIND, PipelineNames,
+    STEP_INPUT_KIND, STEP_OUTPUT_KIND, with_topic_ids,
+};
+use ottla_format::point::{ClusterPoint, OwnerOrigin, PointOwner};
+use ottla_model::{TopicId, printable};
+use ottla_service::{
+    ConfigEdit, ConfigResource, EditKind, MirrorService, NewAlias, OtherConfigs, OwnedAttempt,
+    ResourceKind,
+};
+
+use super::stored::in_commands;
+use super::withdrawal::{own_ids, sample};
+use crate::error::{LinkError, LinkResult};
+use crate::extras::commit_documents;
+use crate::inventory::{source_cluster, source_topic};
+use crate::limits::{CALLS_AT_ONCE, PROBLEMS_MAX};
+use crate::settings::StoredLink;
+
+struct Handover<'a> {
+    mirrors: &'a MirrorService,
+    /// The id of the source's cluster.
+    cluster: &'a str,
+    ids: NewTopicIds,
+    names: BTreeMap<TopicId, &'a str>,
+    jobs: Vec<JobSummary>,
+    /// Whether the users of the source are known to be those of this cluster.
+    has_same_users: bool,
+}
+
+/// Hands over a point of the link with these topics. Returns a line for each thing that does not follow, which prevents no
+/// switch.
+pub async fn hand_over(
+    mirrors: &MirrorService,
+    topics: &[Arc<TopicInfo>],
+    point: &ClusterPoint,
+    link: &StoredLink,
+) -> LinkResult<Vec<String>> {
+    let mut lines = Vec::new();
+    if point.has_hidden_owners {
+        lines.push(
+            "the positions and pipelines on whose transactional ids the link lacks DESCRIBE at the source".to_owned(),
+        );
+    }
+    let Some(cluster) = topics.iter().find_map(|topic| source_cluster(topic)) else {
+        return Ok(lines);
+    };
+    if point.owners.is_empty() && point.aliases.is_empty() && !link.is_reversed {
+        return Ok(lines);
+    }
+    let (service, caller) = mirrors.unrestricted();
+    let handover = Handover {
+        mirrors,
+        cluster,
+        ids: topics.iter().filter_map(|topic| Some((source_topic(topic)?, topic.id))).collect(),
+        names: topics.iter().map(|topic| (topic.id, topic.name.as_str())).collect(),
+        jobs: service.list_jobs(caller).await?,
+        has_same_users: link.settings.acls || !mirrors.has_authorizer(),
+    };
+    lines.extend(Box::pin(handover.aliases(&point.aliases)).await?);
+    let mut owners = Vec::new();
+    for owner in &point.owners {
+        let handover = &handover;
+        owners.push(Box::pin(async move {
+            let error = handover.owner(owner).await.err()?;
+            Some(format!(
+                "{:.64} {:.255}: {error}",
+                printable(&owner.outline.kind),
+                printable(&owner.id)
+            ))
+        }));
+    }
+    let failures: Vec<_> = stream::iter(owners).buffered(CALLS_AT_ONCE).collect().await;
+    lines.extend(failures.into_iter().flatten());
+    let further = lines.len().saturating_sub(PROBLEMS_MAX);
+    lines.truncate(PROBLEMS_MAX);
+    lines.extend(
+        (further > 0).then(|| format!("{further} further aliases, positions or pipelines")),
+    );
+    let sources = point.owners.iter().filter(|owner| !has_known_topics(&owner.outline.kind));
+    let sources: Vec<String> = sources.map(|owner| owner.id.clone()).collect();
+    lines.extend(sample(&sources).map(|ids| {
+        format!("any records of these sources in a topic that the link does not copy, because their positions follow: {ids}")
+    }));
+    if link.is_reversed {
+        lines.extend(Box::pin(handover.only_here(point)).await?);
+    }
+    Box::pin(forget_unused_origins(mirrors)).await?;
+    Ok(lines)
+}
+
+/// Whether the documents of this kind name their topics.
+fn has_known_topics(kind: &str) -> bool {
+    [PIPELINE_KIND, STEP_INPUT_KIND, STEP_OUTPUT_KIND].contains(&kind)
+}
+
+impl Handover<'_> {
+    /// The line about the things of the old site that the source may have deleted.
+    async fn only_here(&self, point: &ClusterPoint) -> LinkResult<Option<String>> {
+        let (service, caller) = self.mirrors.unrestricted();
+        let mut names = own_ids(self.mirrors).await?;
+        let ids: BTreeSet<&str> = point.owners.iter().map(|owner| owner.id.as_str()).collect();
+        names.retain(|id| !ids.contains(id.as_str()));
+        let theirs: BTreeSet<&str> = point.aliases.iter().map(|(name, _)| name.as_str()).collect();
+        let own = service.list_aliases(caller).await?.into_iter();
+        let own = own.filter(|alias| !theirs.contains(alias.name.as_str()));
+        names.extend(own.map(|alias| format!("alias {}", alias.name.as_str())));
+        Ok(sample(&names).map(|names| {
+            format!("deletions at the source. It lacks these positions, pipelines and aliases, which stay here: {names}")
+        }))
+    }
+
+    async fn aliases(&self, aliases: &[(String, TopicId)]) -> LinkResult<Vec<String>> {
+        let (service, caller) = self.mirrors.unrestricted();
+        let present = service.list_aliases(caller).await?;
+        let present: BTreeMap<&str, &str> = present
+            .iter()
+            .filter(|alias| !alias.is_read_only)
+            .filter_map(|alias| Some((alias.name.as_str(), alias.topic.as_ref()?.as_str())))
+            .collect();
+        let own: BTreeSet<&str> = self.names.values().copied().collect();
+        let mut changes = Vec::new();
+        for (name, topic) in aliases {
+            let Some(&topic) = self.ids.get(topic).and_then(|id| self.names.get(id)) else {
+                continue;
+            };
+            let before = present.get(name.as_str()).copied();
+            if before == Some(topic) {
+                continue;
+            }
+            let has_moved = before.is_some_and(|before| own.contains(before));
+            changes.push(Box::pin(async move {
+                let changed = async {
+                    if has_moved {
+                        service.delete_alias(caller, name).await?;
+                    }
+                    service
+                        .create_alias(caller, NewAlias { name, topic, topic_namespace: None })
+                        .await
+                };
+                changed.await.err().map(|error| format!("alias {name}: {error}"))
+            }));
+        }
+        let failures: Vec<_> = stream::iter(changes).buffered(CALLS_AT_ONCE).collect().await;
+        Ok(failures.into_iter().flatten().collect())
+    }
+
+    async fn owner(&self, owner: &PointOwner) -> LinkResult<()> {
+        let pipeline = PipelineNames::of_transactional_id(&owner.id)
+            .filter(|_| *owner.outline.kind == *PIPELINE_KIND);
+        let lacks_state = pipeline.is_some_and(|names| {
+            let state = names.state_topic();
+            !self.names.values().any(|name| *name == state)
+        });
+        let writes = self.writes_of(owner).filter(|_| !lacks_state).ok_or_else(|| {
+            LinkError::invalid(
+                "it does not follow, because the link does not copy all of its topics",
+            )
+        })?;
+        let (service, caller) = self.mirrors.unrestricted();
+        let present = service.read_owned(caller, &owner.id, "").await?;
+        let theirs = owner.outline.origin.as_ref();
+        let origin = OwnerOrigin {
+            cluster: self.cluster.to_owned(),
+            generation: theirs.map_or(0, |origin| origin.generation).saturating_add(1),
+        };
+        let mut transaction = service.documents(caller);
+        let key = OwnerOrigin::key(&owner.id);
+        let noted = transaction.read(vec![DocumentRange::Key(Arc::clone(&key))]).await?.concat();
+        let own = noted.first().and_then(|note| OwnerOrigin::decode(&note.value));
+        let own_generation = own.map_or(0, |own| own.generation);
+        let is_continued = theirs.is_some_and(|theirs| {
+            theirs.cluster == service.cluster_id().to_string() && theirs.generation > own_generation
+        });
+        let nonce = nonce_of(&owner.id, &origin);
+        if present.version.exists() && present.version.nonce != nonce && !is_continued {
+            return Err(LinkError::invalid(
+                "this cluster keeps its own of that name, whose position may not match the copied records",
+            ));
+        }
+        self.replace(owner, present, writes, nonce).await?;
+        commit_documents(&mut transaction, vec![(key, Some(origin.encode()))]).await?;
+        match pipeline {
+            Some(names) => Box::pin(self.start_pipeline(owner, names)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The documents of an id, with the ids of the mirrors. `None`: a topic of it has no mirror.
+    fn writes_of(&self, owner: &PointOwner) -> Option<Vec<DocumentWrite>> {
+        let documents = owner.documents.iter().flatten().map(|(key, value)| {
+            let value = with_topic_ids(&owner.outline.kind, key, value.as_ref()?, &self.ids)?;
+            Some(DocumentWrite { key: Arc::clone(key), value: Some(value) })
+        });
+        documents.collect()
+    }
+
+    async fn replace(
+        &self,
+        owner: &PointOwner,
+        present: OwnedDocuments,
+        writes: Vec<DocumentWrite>,
+        nonce: u64,
+    ) -> LinkResult<()> {
+        let (service, caller) = self.mirrors.unrestricted();
+        let holds = owner.outline.holds.iter().filter_map(|hold| {
+            Some(OwnedHold { topic: *self.ids.get(&hold.topic)?, offsets: hold.offsets.clone() })
+        });
+        let holds: Vec<OwnedHold> = holds.collect();
+        let removals = present.documents.into_iter();
+        let removals = removals.map(|entry| DocumentWrite { key: entry.key, value: None });
+        let all: Vec<DocumentWrite> = removals.chain(writes).collect();
+        let mut expected = present.version;
+        for command in in_commands(vec![all]) {
+            // An id with only holds has no writes, and still needs its change.
+            for writes in
+                command.chunks(OWNED_WRITES_MAX).chain(command.is_empty().then_some(&[][..]))
+            {
+                let change = OwnedChange {
+                    kind: Arc::clone(&owner.outline.kind),
+                    expected,
+                    writes: writes.to_vec(),
+                    holds: Some(holds.clone()),
+                };
+                let attempt = OwnedAttempt { id: &owner.id, nonce, producer: None };
+                let receipt = service.attempt_owned(caller, attempt, &change).await?;
+                let in_use = || LinkError::invalid("a writer has used it here during the switch");
+                expected = receipt.ok_or_else(in_use)?.version;
+            }
+        }
+        Ok(())
+    }
+
+    /// Its engine waits until its topics are writable.
+    async fn start_pipeline(&self, owner: &PointOwner, names: PipelineNames<'_>) -> LinkResult<()> {
+        let (service, caller) = self.mirrors.unrestricted();
+        let prefix = names.prefix();
+        let stages = self.names.values();
+        let stages = stages.filter_map(|name| name.strip_prefix(&prefix)?.strip_suffix(".tasks"));
+        let queues: Vec<String> = stages.map(|stage| names.share_group(stage)).collect();
+        let mut changes = Vec::new();
+        for name in &queues {
+            let edits = PipelineNames::QUEUE_CONFIGS.iter();
+            let edits = edits.map(|&(name, value)| ConfigEdit {
+                name,
+                kind: EditKind::SET,
+                value: Some(value),
+            });
+            changes.push((ConfigResource { kind: ResourceKind::GROUP, name }, edits.collect()));
+        }
+        for result in service.alter_configs(caller, changes, OtherConfigs::Kept, false).await {
+            result?;
+        }
+        if let Some(earlier) = self.jobs.iter().find(|job| is_job_of(job, &owner.id)) {
+            service.delete_job(caller, earlier.job).await?;
+        }
+        let Some(theirs) = &owner.outline.job else {
+            return Err(LinkError::invalid(
+                "it had no job at the source: apply the pipeline again",
+            ));
+        };
+        if !self.has_same_users {
+            return Err(LinkError::invalid(
+                "it has no job, because its owner's rights do not follow without --acls: apply the pipeline again",
+            ));
+        }
+        let job = self.mirrors.create_pipeline_job(&owner.id, theirs.owner.clone()).await?;
+        if theirs.is_paused {
+            service.set_job_paused(caller, job, true).await?;
+        }
+        Ok(())
+    }
+}
+
+fn is_job_of(job: &JobSummary, id: &str) -> bool {
+    *job.kind == *PIPELINE_KIND && *job.name == *id
+}
+
+/// Every attempt of one handover has this nonce, so it recognizes the documents that an earlier attempt has written.
+fn nonce_of(id: &str, origin: &OwnerOrigin) -> u64 {
+    let hash = digest(&SHA256, &[&origin.encode(), id.as_bytes()].concat());
+    u64::from_le_bytes(*hash.as_ref().first_chunk().expect("a digest is longer"))
+}
+
+/// Removes the notes about ids that have been deleted since their switch.
+async fn forget_unused_origins(mirrors: &MirrorService) -> LinkResult<()> {
+    let (service, caller) = mirrors.unrestricted();
+    let all = DocumentRange::Prefix(OwnerOrigin::PREFIX.into());
+    let notes = service.documents(caller).read(vec![all]).await?.concat();
+    let heads = service.documents(caller).read(vec![OwnerKeys("").heads()]).await?.concat();
+    let used = heads.iter().filter_map(|head| OwnerKeys::of_head(&head.key));
+    let used: BTreeSet<Arc<str>> = used.map(|keys| OwnerOrigin::key(keys.0)).collect();
+    let unused = notes.into_iter().filter(|note| !used.contains(&note.key));
+    let removals: Vec<_> = unused.map(|note| (note.key, None)).collect();
+    if removals.is_empty() {
+        return Ok(());
+    }
+    commit_documents(&mut service.documents(caller), removals).await
+}
