@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use super::PAGE;
+use crate::links::{link, two_clusters, until_copied};
 
 const FOLDER: &str = "examples/invoices";
 /// The orders before each fault. One more is rolled back.
@@ -83,6 +84,25 @@ impl InvoiceExample {
     async fn kill_and_restart(&mut self, program: &'static str) -> Result<()> {
         self.programs.get_mut(program).context("not started")?.kill().await?;
         self.spawn(program)
+    }
+
+    async fn kill_all(&mut self) -> Result<()> {
+        for program in self.programs.values_mut() {
+            program.kill().await?;
+        }
+        Ok(())
+    }
+
+    /// Starts the killed programs at a site. The relay gets the command of the page about failovers.
+    fn start_at(&mut self, site: &Ottla) -> Result<()> {
+        let page = include_str!("../../../docs/failover.md");
+        let relay = page.lines().map(str::trim).find(|line| line.starts_with("ottla outbox run"));
+        let relay = relay.context("no relay")?;
+        self.bootstrap = site.bootstrap();
+        for program in std::mem::take(&mut self.programs).into_keys() {
+            self.spawn(if program.starts_with("ottla") { relay } else { program })?;
+        }
+        Ok(())
     }
 
     fn check_running(&mut self) -> Result<()> {
@@ -197,6 +217,43 @@ async fn the_example_is_exact_through_a_restore() -> Result<()> {
     example.place_orders().await?;
     example.check().await?;
     drop((example, server));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_example_is_exact_through_a_failover_and_a_failback() -> Result<()> {
+    ottla_tests::isolate!(Light, "python", "postgres");
+    let scratch = Scratch::new("guarantees-example-failover")?;
+    let (mut east, west) = two_clusters(&scratch).await?;
+    let mut example = InvoiceExample::start(&scratch, east.bootstrap()).await?;
+    example.kill_all().await?;
+    example.start_at(&east)?;
+    link(&west, &format!("create east --source {}", east.bootstrap())).await?;
+    until_copied(&west, "east").await?;
+    // Instances are in flight at the link's last point, and the east has further ones.
+    example.load_until_written("invoices").await?;
+    example.load_until_written("pipeline.billing.bill.results").await?;
+    example.load_until_written("placed-orders").await?;
+    east.kill().await?;
+    example.kill_all().await?;
+    let report = link(&west, "failover east --yes").await?["may_be_missing"].to_string();
+    ensure!(report.contains("consistent point"), "{report}");
+    example.start_at(&west)?;
+    example.place_orders().await?;
+    example.check().await?;
+
+    east.start().await?;
+    link(&east, &format!("reverse west --source {} --yes", west.bootstrap())).await?;
+    example.load_until_written("placed-orders").await?;
+    example.kill_all().await?;
+    west.ask("pipeline pause billing").await?;
+    link(&east, "promote west --yes").await?;
+    east.ask("pipeline resume billing").await?;
+    example.start_at(&east)?;
+    example.place_orders().await?;
+    example.check().await?;
+    drop((example, east, west));
     scratch.done();
     Ok(())
 }

@@ -240,7 +240,9 @@ async fn a_name_that_an_alias_has_is_left_out_and_stops_no_promotion() -> Result
     topic::create(&west.bootstrap(), "own", 1).await?;
     west.ask("alias create sales own").await?;
     let plan = link(&west, &format!("plan --source {}", east.bootstrap())).await?.to_string();
-    ensure!(plan.contains("an alias has the name sales") && plan.contains("pipelines"), "{plan}");
+    ensure!(plan.contains("an alias has the name sales") && plan.contains("cuts"), "{plan}");
+    let prefixed = link(&west, &format!("plan --source {} --prefix e.", east.bootstrap())).await?;
+    ensure!(prefixed["not_copied"].to_string().contains("pipelines"), "{prefixed}");
     link(&west, &format!("create east --source {}", east.bootstrap())).await?;
     until_copied(&west, "east").await?;
     let promoted = link(&west, "promote east --yes").await?;

@@ -72,7 +72,8 @@ async fn a_source_that_went_back_and_has_grown_again_stops_its_topic() -> Result
     // The link never sees the shorter log, and the new batch ends where the copied one does.
     mirror.ask(&format!("link pause {LINK}")).await?;
     source.kill().await?;
-    fs::remove_dir_all(source.data())?;
+    let intact = scratch.path().join("intact");
+    fs::rename(source.data(), &intact)?;
     fs::rename(snapshot, source.data())?;
     source.start().await?;
     traffic::write(east, "orders", 0, &numbered("other", 10..20))?;
@@ -81,6 +82,16 @@ async fn a_source_that_went_back_and_has_grown_again_stops_its_topic() -> Result
     let reason = until_stopped(&mirror, "orders").await?;
     ensure!(reason.contains("truncated"), "{reason}");
     assert_eq!(traffic::values(&mirror.bootstrap(), "orders")?, copied);
+
+    // The mirror continues when the source has its records again.
+    source.kill().await?;
+    fs::remove_dir_all(source.data())?;
+    fs::rename(intact, source.data())?;
+    source.start().await?;
+    traffic::write(east, "orders", 0, &numbered("first", 20..25))?;
+    until_status(&mirror, LINK, |status| status["topics"][0]["state"] == "mirroring").await?;
+    until_copied(&mirror, LINK).await?;
+    assert_eq!(traffic::values(&mirror.bootstrap(), "orders")?, numbered("first", 0..25));
     drop((source, mirror));
     scratch.done();
     Ok(())
@@ -177,7 +188,7 @@ async fn a_later_commit_does_not_decide_a_transaction_whose_marker_is_compacted(
 }
 
 /// Two clusters. The first has short delays, so that its purges end soon.
-async fn quickly_purged_source(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
+pub(super) async fn quickly_purged_source(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
     let mut source = Ottla::new(scratch, "east")?
         .env("OTTLA__MERGE__INTERVAL", "100ms")
         .env("OTTLA__SWEEP__INTERVAL", "200ms")

@@ -8,7 +8,7 @@ use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 
-use super::{link, two_clusters, until_copied, until_status};
+use super::{link, traffic, two_clusters, until_copied, until_status};
 
 /// A node that authorizes its clients, and has a registry.
 fn secured_node(scratch: &Scratch, name: &str) -> Result<Ottla> {
@@ -141,6 +141,24 @@ async fn a_copied_grant_opens_no_topic_of_the_mirrors_own() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn an_application_that_has_moved_keeps_its_prefix_when_it_creates_a_topic() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-prefix")?;
+    let (east, west) = secured_clusters(&scratch).await?;
+    let grant = "acl create --allow-principal app --operation all --topic app- --resource-pattern-type prefixed";
+    run_all(&east, &["topic create app-input", grant]).await?;
+    link(&west, &format!("create east --source {} --acls", east.bootstrap())).await?;
+    until_text(async || rights(&west).await, &["User:app"], &[]).await?;
+    let before = rights(&west).await?;
+    run_all(&west, &["topic create app-changelog"]).await?;
+    link(&west, "promote east --yes").await?;
+    assert_eq!(rights(&west).await?, before);
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
 /// An Avro record with one field.
 fn record(name: &str, field_type: &str) -> Value {
     let fields = json!([{ "name": "field", "type": field_type }]);
@@ -212,6 +230,46 @@ async fn schemas_follow_with_their_ids_and_overwrite_nothing() -> Result<()> {
     link(&west, "promote east --yes").await?;
     assert_eq!(mirror.get("/subjects/last/versions/1").await?.json(200)?["id"], last);
     ensure!(register(&mirror, "last", &record("Last", "long")).await? > last);
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schema_precedes_its_records_and_no_id_is_assigned_at_both_sites() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-ids")?;
+    let (east, west) = secured_clusters(&scratch).await?;
+    let at_east = east.registry().basic(ADMIN, PASSWORD);
+    let at_west = west.registry().basic(ADMIN, PASSWORD);
+    let flags = |node: &Ottla, registry: &ApiClient| {
+        let login = format!("--source-option basic.auth.user.info={ADMIN}:{PASSWORD}");
+        format!("--source {} --schema-registry {} {login}", node.bootstrap(), registry.url())
+    };
+    topic::create(&east.bootstrap(), "refunds", 1).await?;
+    register(&at_east, "clicks", &record("Click", "int")).await?;
+    link(&west, &format!("create east {}", flags(&east, &at_east))).await?;
+    until_served(&at_west, "/schemas/ids/1", "Click").await?;
+    let copied = register(&at_east, "refunds-value", &record("Refund", "int")).await?;
+    traffic::write(&east.bootstrap(), "refunds", 0, &["refund".to_owned()])?;
+    until_copied(&west, "east").await?;
+    at_west.get(&format!("/schemas/ids/{copied}")).await?.json(200)?;
+
+    link(&west, "pause east").await?;
+    let unseen = register(&at_east, "refunds-value", &record("Refund", "long")).await?;
+    let in_new_context = register(&at_east, ":.new:late", &record("Late", "int")).await?;
+    link(&west, "failover east --yes").await?;
+    let own = register(&at_west, "refunds-value", &record("Refund", "double")).await?;
+    ensure!(own > unseen + 1_000, "{own}");
+    ensure!(
+        register(&at_west, ":.new:other", &record("Other", "int")).await? > in_new_context + 1_000
+    );
+
+    // Both sites have a version 2, and the records of the west need its schema.
+    link(&east, &format!("reverse back {} --yes", flags(&west, &at_west))).await?;
+    until_served(&at_east, &format!("/schemas/ids/{own}"), "double").await?;
+    until_served(&at_east, "/subjects/refunds-value/versions/latest", "double").await?;
+    until_served(&at_east, &format!("/schemas/ids/{unseen}"), "long").await?;
     drop((east, west));
     scratch.done();
     Ok(())

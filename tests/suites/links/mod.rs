@@ -6,6 +6,9 @@ mod epochs;
 mod extras;
 mod moving;
 mod regions;
+mod replicated;
+mod spread;
+mod switches;
 pub mod traffic;
 
 use anyhow::{Context, Result};
@@ -15,7 +18,7 @@ use ottla_tests::wait::{SOON, Wait};
 use serde_json::Value;
 
 /// Two clusters of one node with default settings, ready. Their folders are `east` and `west`.
-async fn two_clusters(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
+pub async fn two_clusters(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
     let mut east = Ottla::new(scratch, "east")?;
     let mut west = Ottla::new(scratch, "west")?;
     tokio::try_join!(east.start(), west.start())?;
@@ -23,7 +26,7 @@ async fn two_clusters(scratch: &Scratch) -> Result<(Ottla, Ottla)> {
 }
 
 /// The report of `ottla link` with arguments that spaces separate. The command must succeed.
-async fn link(node: &Ottla, arguments: &str) -> Result<Value> {
+pub async fn link(node: &Ottla, arguments: &str) -> Result<Value> {
     let printed = node.ask(&format!("link {arguments} --json")).await?;
     serde_json::from_str(&printed).with_context(|| format!("ottla link {arguments}: {printed}"))
 }
@@ -41,7 +44,7 @@ async fn until_status(node: &Ottla, name: &str, wanted: impl Fn(&Value) -> bool)
 }
 
 /// Waits until a link has all topics and records that its source has now, and returns its status.
-async fn until_copied(node: &Ottla, name: &str) -> Result<Value> {
+pub async fn until_copied(node: &Ottla, name: &str) -> Result<Value> {
     until_status(node, name, |status| {
         let mut topics = status["topics"].as_array().into_iter().flatten();
         status["is_current"] == true

@@ -4,6 +4,7 @@ mod administration;
 mod aliases;
 mod engine;
 mod losses;
+mod switches;
 
 use std::fmt::Debug;
 use std::ops::Range;
