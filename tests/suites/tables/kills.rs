@@ -122,6 +122,10 @@ async fn the_table_of_a_mirror_waits_for_the_schemas_that_its_link_copies() -> R
         wait.pause().await?;
     }
 
+    // The switch skips ids, so only earlier ones can be equal in both contexts.
+    register(&mirror, "other-value", "height", "double").await?;
+    assert_eq!(register(&mirror, "east.orders-Order", "weight", "double").await?["id"], 3);
+
     // Producers still get the copied ids after the switch.
     mirror.ask("link promote east --yes").await?;
     mirror.ask("topic alter east.orders --set ottla.schema.validation=full").await?;
@@ -129,8 +133,6 @@ async fn the_table_of_a_mirror_waits_for_the_schemas_that_its_link_copies() -> R
     until_table(&mirror, "east.orders", |report| report["rows"] == 4).await?;
 
     // Both contexts have the id 3 for this topic, and only the schema under the record's name fits.
-    register(&mirror, "other-value", "height", "double").await?;
-    assert_eq!(register(&mirror, "east.orders-Order", "weight", "double").await?["id"], 3);
     let weight = "\0\0\0\0\x03\0\0\0\0\0\0\0\0";
     traffic::write(&mirror.bootstrap(), "east.orders", 0, &[weight, values[1]].map(str::to_owned))?;
     until_table(&mirror, "east.orders", |report| report["rows"] == 6).await?;

@@ -11,14 +11,14 @@ use crate::limits::{EARLY_OBJECT_BYTES, FETCH_BYTES, OBJECT_LINGER, QUIET_FETCH_
 
 /// The records of an object before its upload, with the memory of their responses.
 #[derive(Default)]
-pub struct NextObject {
+pub struct BufferedObject {
     pub buffer: CopyBuffer,
     /// The time at which the buffer is uploaded; `None` while it is empty.
     pub due: Option<Instant>,
     pub memory: Vec<JobReservation>,
 }
 
-impl NextObject {
+impl BufferedObject {
     /// Keeps the memory of a response that has added records.
     pub fn add(&mut self, memory: JobReservation, now: Instant) {
         self.due.get_or_insert(now + OBJECT_LINGER);

@@ -13,14 +13,14 @@ use tokio::time::Instant;
 
 use crate::source::SourcePart;
 use crate::worker::gate::PointGoal;
-use crate::worker::memory::NextObject;
+use crate::worker::memory::BufferedObject;
 
 #[derive(Default)]
 pub struct PointCollector {
     pub goal: Option<PointGoal>,
     /// The partitions that are not known to have reached the goal.
     pub awaited: Vec<(PartitionId, Offset)>,
-    pub object: NextObject,
+    pub object: BufferedObject,
     pub collected: BTreeSet<PartitionId>,
     pub held: BTreeSet<PartitionId>,
     /// The time since which a partition waits for a point.

@@ -18,7 +18,7 @@ use super::collector::PointCollector;
 use crate::error::{LinkError, LinkResult};
 use crate::groups::take_command;
 use crate::limits::{OBJECT_BYTES, POINT_OBJECT_BYTES, POINT_WAIT_MAX, UPLOADS_MAX};
-use crate::worker::memory::{NextObject, is_in_the_way};
+use crate::worker::memory::{BufferedObject, is_in_the_way};
 
 /// An entry of the queue of commits, once its object is uploaded.
 pub(super) struct ReadyCommit {
@@ -57,7 +57,7 @@ impl Copier<'_> {
     /// Starts the upload of a buffer, unless it is empty.
     fn upload(
         &mut self,
-        NextObject { buffer, memory, .. }: NextObject,
+        BufferedObject { buffer, memory, .. }: BufferedObject,
     ) -> impl Future<Output = Result<Option<AppendCopies>, MergeError>> + use<> {
         let started = (buffer.bytes() > 0).then(|| {
             (buffer.upload(self.parts, self.progress, self.lease), self.shared.schemas.ask())
@@ -78,7 +78,11 @@ impl Copier<'_> {
             return;
         }
         let PointCollector {
-            awaited, held, object: NextObject { buffer, .. }, waiting_since, ..
+            awaited,
+            held,
+            object: BufferedObject { buffer, .. },
+            waiting_since,
+            ..
         } = &mut self.point;
         awaited.retain(|(id, end)| {
             !held.contains(id) && self.partitions.get(id).is_none_or(|own| own.end.offset < *end)
@@ -241,7 +245,7 @@ impl Copier<'_> {
     /// Drops all that is not committed. The next plan brings the partitions back, at their ends in the state.
     fn start_over(&mut self) {
         self.uploads = FuturesOrdered::new();
-        self.next = NextObject::default();
+        self.next = BufferedObject::default();
         self.point =
             PointCollector { waiting_since: self.point.waiting_since, ..PointCollector::default() };
         self.partitions.clear();

@@ -33,7 +33,7 @@ use self::collector::{AdmittedPart, PointCollector, has_commit};
 use self::commits::ReadyCommit;
 use super::fetcher::BrokerFetch;
 use super::health::ProblemSubject;
-use super::memory::{NextObject, covers, next_fetch_bytes};
+use super::memory::{BufferedObject, covers, next_fetch_bytes};
 use super::partition::{FollowedPartition, PartVerdict};
 use super::{CopyPlan, LinkRun};
 use crate::checkpoint::SourceGap;
@@ -63,7 +63,7 @@ pub struct Copier<'a> {
     partitions: BTreeMap<PartitionId, FollowedPartition>,
     brokers: BTreeMap<i32, BrokerLane>,
     fetches: FuturesUnordered<BoxFuture<'static, (BrokerFetch, LinkResult<Vec<SourcePart>>)>>,
-    next: NextObject,
+    next: BufferedObject,
     uploads: FuturesOrdered<BoxFuture<'static, Result<ReadyCommit, MergeError>>>,
     point: PointCollector,
     /// The gate's count of passed markers at which the stored point was exact. `None` if the state knows that it is not.
@@ -103,7 +103,7 @@ impl<'a> Copier<'a> {
             partitions: BTreeMap::new(),
             brokers: BTreeMap::new(),
             fetches: FuturesUnordered::new(),
-            next: NextObject::default(),
+            next: BufferedObject::default(),
             uploads: FuturesOrdered::new(),
             point: PointCollector::default(),
             exact_at: None,
