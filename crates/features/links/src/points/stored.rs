@@ -259,12 +259,13 @@ mod tests {
 
     use super::*;
 
-    fn owner(id: &str, documents: Option<&[(&str, Option<&[u8]>)]>) -> PointOwner {
+    type Document<'a> = (&'a str, Option<&'a [u8]>);
+
+    fn owner(id: &str, documents: Option<&[Document<'_>]>) -> PointOwner {
         let outline =
             OwnerOutline { kind: "source".into(), holds: vec![], job: None, origin: None };
-        let own = |(key, value): &(&str, Option<&[u8]>)| {
-            (Arc::from(*key), value.map(Bytes::copy_from_slice))
-        };
+        let own =
+            |(key, value): &Document<'_>| (Arc::from(*key), value.map(Bytes::copy_from_slice));
         PointOwner {
             id: id.into(),
             outline,
