@@ -26,7 +26,7 @@ use ottla_service::{
 };
 
 use super::stored::in_commands;
-use super::withdrawal::{own_ids, sample};
+use super::withdrawal::{is_continued, own_ids, sample};
 use crate::error::{LinkError, LinkResult};
 use crate::extras::commit_documents;
 use crate::inventory::{source_cluster, source_topic};
@@ -180,14 +180,7 @@ impl Handover<'_> {
             cluster: self.cluster.to_owned(),
             generation: theirs.map_or(0, |origin| origin.generation).saturating_add(1),
         };
-        let mut transaction = service.documents(caller);
-        let key = OwnerOrigin::key(&owner.id);
-        let noted = transaction.read(vec![DocumentRange::Key(Arc::clone(&key))]).await?.concat();
-        let own = noted.first().and_then(|note| OwnerOrigin::decode(&note.value));
-        let own_generation = own.map_or(0, |own| own.generation);
-        let is_continued = theirs.is_some_and(|theirs| {
-            theirs.cluster == service.cluster_id().to_string() && theirs.generation > own_generation
-        });
+        let is_continued = is_continued(self.mirrors, owner).await?;
         let nonce = nonce_of(&owner.id, &origin);
         if present.version.exists() && present.version.nonce != nonce && !is_continued {
             return Err(LinkError::invalid(
@@ -195,7 +188,8 @@ impl Handover<'_> {
             ));
         }
         self.replace(owner, present, writes, nonce).await?;
-        commit_documents(&mut transaction, vec![(key, Some(origin.encode()))]).await?;
+        let note = (OwnerOrigin::key(&owner.id), Some(origin.encode()));
+        commit_documents(&mut service.documents(caller), vec![note]).await?;
         match pipeline {
             Some(names) => Box::pin(self.start_pipeline(owner, names)).await,
             None => Ok(()),

@@ -9,11 +9,12 @@
 use std::collections::BTreeSet;
 
 use ottla_control_api::view::TopicInfo;
+use ottla_format::command::DocumentRange;
 use ottla_format::owned::{
     NewTopicIds, OwnerKeys, PIPELINE_KIND, PipelineNames, STEP_INPUT_KIND, STEP_OUTPUT_KIND,
     with_topic_ids,
 };
-use ottla_format::point::PointVersion;
+use ottla_format::point::{OwnerOrigin, PointOwner, PointVersion};
 use ottla_model::{NamespaceName, printable};
 use ottla_service::{MirrorService, ServiceErrorKind};
 
@@ -41,12 +42,26 @@ pub(super) async fn own_ids(mirrors: &MirrorService) -> LinkResult<Vec<String>> 
     Ok(ids.filter(|id| !NamespaceName::is_reserved(id)).map(str::to_owned).collect())
 }
 
+/// Whether the source has got the documents of an id from this cluster, and this cluster has not taken them back since.
+pub(super) async fn is_continued(mirrors: &MirrorService, owner: &PointOwner) -> LinkResult<bool> {
+    let (service, caller) = mirrors.unrestricted();
+    let cluster = service.cluster_id().to_string();
+    let Some(theirs) = owner.outline.origin.as_ref().filter(|origin| origin.cluster == cluster)
+    else {
+        return Ok(false);
+    };
+    let key = DocumentRange::Key(OwnerOrigin::key(&owner.id));
+    let noted = service.documents(caller).read(vec![key]).await?.concat();
+    let own = noted.first().and_then(|note| OwnerOrigin::decode(&note.value));
+    Ok(theirs.generation > own.map_or(0, |own| own.generation))
+}
+
 pub(super) fn sample(names: &[String]) -> Option<String> {
     NameSample::of(names.iter().map(|name| printable(name))).text()
 }
 
 impl OldOwners {
-    /// Finds none unless the next switch can bring positions back.
+    /// All of them are unknown, and so stay, unless the next switch can bring positions back.
     pub async fn find(
         source: &mut SourceCluster,
         mirrors: &MirrorService,
@@ -58,11 +73,10 @@ impl OldOwners {
         let theirs = if has_points { source.point(PointVersion::default()).await? } else { None };
         let Some(theirs) = theirs else { return Ok(Self { unknown: ids, ..found }) };
         let (service, caller) = mirrors.unrestricted();
-        let cluster = service.cluster_id().to_string();
-        let continued = theirs.point.owners.iter().filter(|owner| {
-            owner.outline.origin.as_ref().is_some_and(|origin| origin.cluster == cluster)
-        });
-        let continued: BTreeSet<&str> = continued.map(|owner| owner.id.as_str()).collect();
+        let mut continued = BTreeSet::new();
+        for owner in &theirs.point.owners {
+            continued.extend(is_continued(mirrors, owner).await?.then_some(owner.id.as_str()));
+        }
         let same_ids: NewTopicIds = reversed.iter().map(|topic| (topic.id, topic.id)).collect();
         let has_other_topics = mirrors.topics().await?.iter().any(|topic| {
             let name = topic.name.as_str();
