@@ -221,6 +221,20 @@ async fn the_example_is_exact_through_a_restore() -> Result<()> {
     Ok(())
 }
 
+/// Keeps aborting the transactions of stopped writers, for whose time-out a promotion would wait. Returns only errors.
+async fn abort_open_transactions(site: &Ottla) -> Result<()> {
+    let wait = Wait::new("the promotion", 2 * SOON);
+    loop {
+        let listed = site.ask_as_client("txn list").await?;
+        let open = listed.lines().filter(|line| line.contains("Ongoing"));
+        for id in open.filter_map(|line| line.split(' ').next()) {
+            // Its last commit may have been in flight.
+            drop(site.ask_as_client(&format!("txn abort {id} --yes")).await);
+        }
+        wait.pause().await?;
+    }
+}
+
 #[tokio::test]
 async fn the_example_is_exact_through_a_failover_and_a_failback() -> Result<()> {
     ottla_tests::isolate!(Light, "python", "postgres");
@@ -248,7 +262,10 @@ async fn the_example_is_exact_through_a_failover_and_a_failback() -> Result<()> 
     example.load_until_written("placed-orders").await?;
     example.kill_all().await?;
     west.ask("pipeline pause billing").await?;
-    link(&east, "promote west --yes").await?;
+    tokio::select! {
+        promoted = link(&east, "promote west --yes") => drop(promoted?),
+        failed = abort_open_transactions(&west) => failed?,
+    }
     east.ask("pipeline resume billing").await?;
     example.start_at(&east)?;
     example.place_orders().await?;
