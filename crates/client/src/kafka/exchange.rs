@@ -60,7 +60,8 @@ impl KafkaClient {
         self.head.clear();
         (&mut self.socket).take(8).read_to_end(&mut self.head).await?;
         io::Read::read_exact(&mut self.head.as_slice(), &mut head)?;
-        let (length, correlation) = ((&head[..4]).get_u32(), (&head[4..]).get_i32());
+        let length = (&head[..4]).get_u32();
+        let correlation = (&head[4..]).get_i32();
         anyhow::ensure!(
             (4..=RESPONSE_BYTES_MAX).contains(&length) && correlation == sent.correlation,
             "the answer is not a Kafka response"

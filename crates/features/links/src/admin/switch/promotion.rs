@@ -52,8 +52,9 @@ impl Promotion<'_> {
     pub async fn attempt(&self, source: &mut SourceCluster) -> LinkResult<SwitchReport> {
         let mut inventory = LinkInventory::take(source, self.mirrors).await?;
         let prefix = source.link.settings.prefix.clone();
-        let is_wanted =
-            |name: &str| self.wanted.binary_search_by(|one| one.name.as_str().cmp(name)).is_ok();
+        let is_wanted = |name: &str| {
+            self.wanted.binary_search_by(|topic| topic.name.as_str().cmp(name)).is_ok()
+        };
         inventory
             .topics
             .retain(|(topic, _)| self.is_whole || is_wanted(&format!("{prefix}{}", topic.name)));
@@ -162,7 +163,7 @@ impl Promotion<'_> {
 
     /// Refuses a mirror that will never have all records.
     fn check_followed(&self, followed: &[MirroredTopic]) -> LinkResult<()> {
-        let followed: BTreeSet<TopicId> = followed.iter().map(|one| one.local.id).collect();
+        let followed: BTreeSet<TopicId> = followed.iter().map(|topic| topic.local.id).collect();
         let Some(topic) = self.wanted.iter().find(|topic| !followed.contains(&topic.id)) else {
             return Ok(());
         };

@@ -121,7 +121,8 @@ impl Copier<'_> {
         let mut documents = goal.documents.into_iter().peekable();
         let mut commands = Vec::new();
         while documents.peek().is_some() || !goal.groups.is_empty() {
-            let (job, lease) = (self.lease.job, self.lease.epoch);
+            let job = self.lease.job;
+            let lease = self.lease.epoch;
             commands.push(CopyPoint {
                 records: PointRecords::Empty { job, lease, output: self.lease.take_output() },
                 groups: take_command(&mut goal.groups),
