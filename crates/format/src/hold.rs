@@ -26,6 +26,9 @@ impl RecordHold {
     /// The holder that is the topic's table. Until it has a document, it holds all records.
     pub const OF_TABLE: &str = "table";
 
+    /// The beginning of the holder that is a link. It holds the records that the applications of its source still need.
+    pub const OF_LINK: &str = "link ";
+
     const VERSION: u8 = 1;
 
     /// The key of one holder's document.

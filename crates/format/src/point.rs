@@ -3,6 +3,7 @@
 //! A link copies an Ottla from point to point. So no transaction arrives in part, and each position matches its records.
 //! `docs/formats/links.md` has the documents in which the copying cluster keeps a point.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use ottla_model::{AppliedIndex, Offset, TopicId};
 
 use crate::codec::ByteReader;
 use crate::command::{CopiedGroup, OwnedHold, WorkOwner};
-use crate::wire_value::{WireValue as _, wire_struct};
+use crate::wire_value::{WireValue, wire_struct};
 
 /// The ends, offsets and aliases of a point. A cluster with more offers no points.
 pub const POINT_BYTES_MAX: usize = 5 << 20;
@@ -53,6 +54,8 @@ pub struct ClusterPoint {
     pub aliases: Vec<(String, TopicId)>,
     /// A page of the transactional ids that own documents, in order.
     pub owners: Vec<PointOwner>,
+    /// The ids that a switch has brought to the cluster, and that are deleted.
+    pub deleted_owners: Vec<(String, OwnerOrigin)>,
     /// The [`PointQuery::after`] of the next page.
     pub next_page: Option<String>,
     /// Whether the caller may not describe some of those ids.
@@ -65,6 +68,7 @@ wire_struct!(ClusterPoint {
     groups,
     aliases,
     owners,
+    deleted_owners,
     next_page,
     has_hidden_owners
 });
@@ -106,9 +110,11 @@ pub struct OwnerOutline {
     pub job: Option<OwnedJob>,
     /// `None` unless a switch has brought it to its cluster.
     pub origin: Option<OwnerOrigin>,
+    /// `None` until it commits records at feature level 16.
+    pub written: Option<WrittenTopics>,
 }
 
-wire_struct!(OwnerOutline { kind, holds, job, origin });
+wire_struct!(OwnerOutline { kind, holds, job, origin, written });
 
 /// The job that writes under a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,28 +139,67 @@ pub struct OwnerOrigin {
 wire_struct!(OwnerOrigin { cluster, generation });
 
 impl OwnerOrigin {
-    const VERSION: u8 = 1;
-
-    /// The beginning of the keys of all notes. The transactional id follows.
-    pub const PREFIX: &str = "switched\0";
-
     /// The key of the note about an id.
     pub fn key(id: &str) -> Arc<str> {
-        [Self::PREFIX, id].concat().into()
+        ["switched\0", id].concat().into()
     }
 
     /// The value of its document.
     pub fn encode(&self) -> Bytes {
-        let mut bytes = vec![Self::VERSION];
-        self.put(&mut bytes);
-        bytes.into()
+        encode_note(self)
     }
 
     /// Reads that value. `None` for one of a later release.
     pub fn decode(value: &[u8]) -> Option<Self> {
-        let body = value.strip_prefix(&[Self::VERSION])?;
-        Self::read(&mut ByteReader::new(body), "origin of documents").ok()
+        decode_note(value)
     }
+}
+
+/// The note of the topics whose records a transactional id has committed together with its documents. A switch compares
+/// them with the mirrors, because a position without its records would skip them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WrittenTopics {
+    /// Up to [`Self::TOPICS_MAX`] of them.
+    pub topics: BTreeSet<TopicId>,
+    /// Whether it has written further ones.
+    pub has_more: bool,
+}
+
+wire_struct!(WrittenTopics { topics, has_more });
+
+impl WrittenTopics {
+    /// The topics of one note.
+    pub const TOPICS_MAX: usize = 64;
+
+    /// The key of the note about an id.
+    pub fn key(id: &str) -> Arc<str> {
+        ["written\0", id].concat().into()
+    }
+
+    /// The value of its document.
+    pub fn encode(&self) -> Bytes {
+        encode_note(self)
+    }
+
+    /// Reads that value. `None` for one of a later release.
+    pub fn decode(value: &[u8]) -> Option<Self> {
+        decode_note(value)
+    }
+}
+
+/// The first byte of a note.
+const NOTE_VERSION: u8 = 1;
+
+/// The value of a document about a point: a version, and then the value.
+pub fn encode_note(value: &impl WireValue) -> Bytes {
+    let mut bytes = vec![NOTE_VERSION];
+    value.put(&mut bytes);
+    bytes.into()
+}
+
+/// Reads such a value. `None` for one of a later release.
+pub fn decode_note<T: WireValue>(value: &[u8]) -> Option<T> {
+    T::read(&mut ByteReader::new(value.strip_prefix(&[NOTE_VERSION])?), "note about a point").ok()
 }
 
 /// The key of the document that a link has while its mirrors have exactly the transactions of its stored point.

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use ottla_format::command::{CopiedGroup, GroupKind, OwnedHold, SecurityEntry, SecurityTable};
+use ottla_format::command::{
+    CopiedGroup, DocumentRange, GroupKind, OwnedHold, SecurityEntry, SecurityTable,
+};
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::{OwnerHead, OwnerKeys, PIPELINE_KIND};
 use ottla_format::point::{
     ClusterPoint, OwnedJob, OwnerOrigin, OwnerOutline, POINT_BYTES_MAX, POINT_PAGE_BYTES,
-    PointOwner, PointQuery, PointTopic, PointVersion,
+    PointOwner, PointQuery, PointTopic, PointVersion, WrittenTopics,
 };
 use ottla_format::state::DocumentEntry;
 use ottla_format::wire_value::WireValue;
@@ -35,6 +37,7 @@ impl State {
             topics: self.point_topics(),
             groups: self.point_groups(),
             aliases: self.point_aliases(),
+            deleted_owners: self.deleted_owners(),
             ..ClusterPoint::default()
         };
         if encoded_bytes(&point) > POINT_BYTES_MAX {
@@ -93,6 +96,24 @@ impl State {
         aliases.collect()
     }
 
+    fn deleted_owners(&self) -> Vec<(String, OwnerOrigin)> {
+        let all = DocumentRange::Prefix(OwnerOrigin::key(""));
+        let deleted = self.documents.range(&all, None).filter_map(|note| {
+            let id = &note.key[all.start().len()..];
+            let is_deleted = self.documents.get(&OwnerKeys(id).head()).is_none();
+            Some((id.to_owned(), OwnerOrigin::decode(&note.value).filter(|_| is_deleted)?))
+        });
+        deleted.collect()
+    }
+
+    /// The topics that an id has written, and that still exist.
+    fn written_topics(&self, id: &str) -> Option<WrittenTopics> {
+        let mut written =
+            WrittenTopics::decode(&self.documents.get(&WrittenTopics::key(id))?.value)?;
+        written.topics.retain(|topic| self.topics.get(*topic).is_some());
+        Some(written)
+    }
+
     /// The id of a head, with the values that have changed after the command `known`.
     fn point_owner(&self, entry: &DocumentEntry, known: AppliedIndex) -> Option<PointOwner> {
         let keys = OwnerKeys::of_head(&entry.key).filter(|keys| is_plain(keys.0))?;
@@ -107,6 +128,7 @@ impl State {
             holds: holds.collect(),
             job: (*head.kind == *PIPELINE_KIND).then(|| self.pipeline_job(keys.0)).flatten(),
             origin: origin.and_then(|origin| OwnerOrigin::decode(&origin.value)),
+            written: self.written_topics(keys.0),
             kind: head.kind,
         };
         let documents = (entry.revision > known).then(|| {

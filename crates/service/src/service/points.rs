@@ -46,6 +46,7 @@ impl Service {
             copy.offsets.retain(|partition, _| topics.contains(&partition.topic));
             !copy.offsets.is_empty() && is_shown(ResourceType::Group, copy.group.as_str())
         });
+        point.deleted_owners.retain(|(id, _)| is_shown(ResourceType::TransactionalId, id));
         let owners = point.owners.len();
         point.owners.retain(|owner| is_shown(ResourceType::TransactionalId, &owner.id));
         point.has_hidden_owners = point.owners.len() < owners;

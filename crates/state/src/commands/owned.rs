@@ -20,12 +20,13 @@ use bytes::Bytes;
 use ottla_format::command::{ChangeOwned, OwnedReceipt, OwnedRefusal};
 use ottla_format::hold::RecordHold;
 use ottla_format::owned::{OwnedVersion, OwnerHead, OwnerKeys};
-use ottla_model::TopicId;
+use ottla_format::point::WrittenTopics;
+use ottla_model::{NamespaceName, ProducerId, TopicId};
 
 use crate::State;
 use crate::semantics::{
     DOCUMENTS_BYTES_MAX, NAMESPACE_ENTRIES_REMOVED_MAX, OWNED_BYTES_MAX, OWNED_BYTES_PER_ID_MAX,
-    OWNED_HOLDS_PER_TOPIC_MAX,
+    OWNED_HOLDS_PER_TOPIC_MAX, SAFE_SWITCHES_FROM,
 };
 use crate::tables::documents::{DocumentNumber, memory_of, owner_weight};
 use crate::view_changes::ViewChanges;
@@ -58,10 +59,40 @@ impl State {
         if !self.is_open(id.as_str()) {
             return Err(OwnedRefusal::ClosedNamespace);
         }
-        let writes = self.owned_writes(command, head)?;
+        let mut writes = self.owned_writes(command, head)?;
+        let note = WrittenTopics::key(id.as_str());
+        if writes.get(&keys.head()) == Some(&None) {
+            writes.extend(self.documents.get(&note).map(|entry| (Arc::clone(&entry.key), None)));
+        } else if let Some(known) = &committing {
+            writes
+                .extend(self.written_after(known.producer, keys).map(|value| (note, Some(value))));
+        }
         let producer = committing.map(|known| self.commit_with_next_epoch(&known, changes));
         self.store_documents(&writes, 0);
         Ok(OwnedReceipt { version: self.owner(keys).0, producer })
+    }
+
+    /// The note of an id's topics, if the open transaction of its producer changes it. Only the namespace `default` has
+    /// links, and a full table refuses no commit because of a note.
+    fn written_after(&self, producer: ProducerId, keys: OwnerKeys<'_>) -> Option<Bytes> {
+        if self.feature_level() < SAFE_SWITCHES_FROM || NamespaceName::is_reserved(keys.0) {
+            return None;
+        }
+        let key = WrittenTopics::key(keys.0);
+        let stored = self.documents.get(&key).and_then(|entry| WrittenTopics::decode(&entry.value));
+        let before = stored.unwrap_or_default();
+        let topics = self.transactions.partitions_of(producer).map(|partition| partition.topic);
+        let new: BTreeSet<TopicId> =
+            topics.filter(|topic| !before.topics.contains(topic)).collect();
+        if new.is_empty() || before.has_more {
+            return None;
+        }
+        let kept = before.topics.into_iter().filter(|topic| self.topics.get(*topic).is_some());
+        let mut all = kept.chain(new);
+        let topics = all.by_ref().take(WrittenTopics::TOPICS_MAX).collect();
+        let value = WrittenTopics { topics, has_more: all.next().is_some() }.encode();
+        (self.documents.memory_bytes() + memory_of(&key, &value) <= DOCUMENTS_BYTES_MAX)
+            .then_some(value)
     }
 
     /// Removes the documents and holds of some ids of a namespace. Returns whether there were any.

@@ -17,7 +17,7 @@ use super::documents::memory_of;
 pub(crate) enum DocumentKind<'a> {
     /// A document of the registry.
     Schema(&'a str),
-    /// The head, a document or a hold of a transactional id.
+    /// The head, a document or a hold of a transactional id, or the note of its topics.
     Owned(&'a str),
     /// The record of a table, or the status or the losses of a job. Jobs write them, and bound their number and size.
     OfJob(&'a str),
@@ -25,7 +25,7 @@ pub(crate) enum DocumentKind<'a> {
     TableHold(TopicId),
     /// The leader's limit on the holds of a namespace in one topic. It has the plain name of that namespace.
     HoldFloor(&'a str),
-    /// A cut with its holds, or the ledger of a link. Only operators cause them, and they belong to `default`.
+    /// A cut with its holds, or the notes and holds of a link. Only operators cause them, and they belong to `default`.
     Operator,
     /// A mark or a count that the cluster keeps for itself.
     Cluster,
@@ -41,12 +41,12 @@ impl<'a> DocumentKind<'a> {
         let (first, rest) = key.split_once('\0').unwrap_or((key, ""));
         let behind_second = || rest.split_once('\0').map_or("", |(_, name)| name);
         match first {
-            "owner" => Self::Owned(rest),
+            "owner" | "written" => Self::Owned(rest),
             "owned" => Self::Owned(behind_second()),
             "table" | "job" => Self::OfJob(behind_second()),
             "hold" => Self::of_hold(key),
             "hold-floor" => Self::HoldFloor(behind_second()),
-            "cut" | "link" => Self::Operator,
+            "cut" | "link" | "switched" => Self::Operator,
             "sr" | "sr-bytes" | "deleted namespace" => Self::Cluster,
             _ => Self::Other(key),
         }
@@ -57,6 +57,7 @@ impl<'a> DocumentKind<'a> {
         match OwnerKeys::of_holder(holder) {
             Some(owner) => Self::Owned(owner.0),
             None if CutKeys::of_holder(holder).is_some() => Self::Operator,
+            None if holder.starts_with(RecordHold::OF_LINK) => Self::Operator,
             None => Self::TableHold(topic),
         }
     }

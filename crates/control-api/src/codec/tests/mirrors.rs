@@ -5,7 +5,7 @@ use ottla_format::command::{
 };
 use ottla_format::point::{
     ClusterPoint, OwnedJob, OwnerOrigin, OwnerOutline, PointOwner, PointQuery, PointTopic,
-    PointVersion,
+    PointVersion, WrittenTopics,
 };
 use ottla_model::{
     AppliedIndex, Offset, PartitionId, PartitionIndex, Principal, ProducerId, TimestampMs, TopicId,
@@ -41,11 +41,13 @@ fn point() -> ClusterPoint {
         is_stored_user: true,
         revoked: None,
     };
+    let origin = OwnerOrigin { cluster: "c".into(), generation: 2 };
     let outline = OwnerOutline {
         kind: "pipeline".into(),
         holds: vec![OwnedHold { topic, offsets: vec![Offset(2)] }],
         job: Some(OwnedJob { owner, is_paused: true }),
-        origin: Some(OwnerOrigin { cluster: "c".into(), generation: 2 }),
+        origin: Some(origin.clone()),
+        written: Some(WrittenTopics { topics: [topic].into(), has_more: true }),
     };
     let documents = Some(vec![("a".into(), Some("v".into())), ("b".into(), None)]);
     let offsets = [(PartitionId { topic, index: PartitionIndex(0) }, (Offset(4), "m".into()))];
@@ -55,6 +57,7 @@ fn point() -> ClusterPoint {
         groups: vec![CopiedGroup { group: "g".into(), offsets: offsets.into() }],
         aliases: vec![("alias".into(), topic)],
         owners: vec![PointOwner { id: "id".into(), outline, documents }],
+        deleted_owners: vec![("gone".into(), origin)],
         next_page: Some("id".into()),
         has_hidden_owners: true,
     }

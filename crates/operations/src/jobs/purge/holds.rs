@@ -97,9 +97,11 @@ async fn list_holds(access: &ClusterAccess) -> Result<Vec<ListedHold>, CallError
         for entry in page.found.into_iter().flatten() {
             if let Some((topic, holder)) = RecordHold::parse_key(&entry.key)
                 && let records = RecordHold::decode(&entry.value)
-                && records.until.map_or(OwnerKeys::of_holder(holder).is_some(), |until| {
-                    until > Clock::system().now()
-                })
+                && records.until.map_or(
+                    OwnerKeys::of_holder(holder).is_some()
+                        || holder.starts_with(RecordHold::OF_LINK),
+                    |until| until > Clock::system().now(),
+                )
             {
                 holds.push(ListedHold { topic, holder: holder.to_owned(), records });
             }
@@ -120,6 +122,9 @@ fn line(holder: &str, held: &HeldTopics<'_>) -> String {
     let end = held.until.map(|until| format!(" until {}", utc(until))).unwrap_or_default();
     let mut shown = holder.to_owned();
     let remedy = match OwnerKeys::of_holder(holder).map(|owner| NamespaceName::split(owner.0)) {
+        None if holder.starts_with(RecordHold::OF_LINK) => {
+            "advance or delete the step inputs and pipelines at its source".to_owned()
+        }
         None => "end the hold with `ottla cut delete`".to_owned(),
         Some((namespace, id)) => {
             let pipeline = PipelineNames::of_transactional_id(id).map(|names| names.0);

@@ -113,6 +113,33 @@ fn records_offsets_and_documents_commit_together_or_not_at_all() {
 }
 
 #[test]
+fn from_level_16_an_id_has_a_note_of_its_topics_until_it_is_deleted() {
+    use ottla_format::point::WrittenTopics;
+    for (level, wanted) in [(15, None), (16, Some([FIRST.topic].into()))] {
+        let mut fixture = Fixture::at_level(level);
+        let note = |fixture: &Fixture| {
+            let entry = fixture.state.documents.get(&WrittenTopics::key("a"))?;
+            Some((WrittenTopics::decode(&entry.value).unwrap().topics, entry.revision))
+        };
+        let mut client = fixture.init("a").modern();
+        let mut version = OwnedVersion::NONE;
+        let mut notes = Vec::new();
+        for value in ["1", "2"] {
+            fixture.write(client, FIRST, 0);
+            let commit = fixture.commit_command(client, position(version, value));
+            let receipt = fixture.apply_owned(&commit).unwrap();
+            client = client.after(receipt);
+            version = receipt.version;
+            notes.push(note(&fixture));
+        }
+        assert_eq!(notes[0], notes[1], "a known topic writes no note");
+        assert_eq!(note(&fixture).map(|(topics, _)| topics), wanted);
+        fixture.change_owned("a", OwnedChange::new("source", version).remove("position")).unwrap();
+        assert_eq!(note(&fixture), None);
+    }
+}
+
+#[test]
 fn a_copy_gets_the_first_reply_and_never_commits_the_next_transaction() {
     let mut fixture = Fixture::at_level(15);
     let client = fixture.init("a").modern();
