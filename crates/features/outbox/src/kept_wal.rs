@@ -29,7 +29,8 @@ impl KeptWal {
             self.waiting.push_back((Instant::now(), stored));
         }
         while let Some((_, end)) = self.waiting.pop_front_if(|(at, _)| at.elapsed() >= self.time) {
-            self.released = end;
+            // A new session has nothing to release at first.
+            self.released = end.max(self.released);
         }
         self.released
     }

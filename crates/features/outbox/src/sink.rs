@@ -4,13 +4,16 @@
 //! it. So the relay skips replayed rows itself, and must know the stored position exactly.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use ottla_env::delay;
 use ottla_library::{ErrorKind, OrderedSource, Ottla, SourcePosition, SourceRecord};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::history::read_position;
+use crate::kept_wal::KeptWal;
 use crate::limits::{QUOTA_DIVISOR, RETRY_PAUSE_MAX, UNTHROTTLED_APPEND_MAX, WAIT_NOTICE_INTERVAL};
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, RelayPosition, ends_row, step_behind};
@@ -28,6 +31,8 @@ pub(crate) struct RelaySink<'a> {
     records_max: usize,
     /// For the report that each append stores.
     pub sighting: SharedSighting,
+    /// It outlives the sessions, so that a relay which often connects again still releases WAL.
+    pub kept_wal: Arc<Mutex<KeptWal>>,
 }
 
 impl<'a> RelaySink<'a> {
@@ -41,6 +46,7 @@ impl<'a> RelaySink<'a> {
             source,
             records_max: usize::MAX,
             sighting: SharedSighting::default(),
+            kept_wal: Arc::new(Mutex::new(KeptWal::new(options.kept_wal_time))),
         })
     }
 

@@ -66,6 +66,7 @@ struct SlotSession<'a> {
     appended: watch::Sender<UnconfirmedRows>,
     released: watch::Sender<ReleasedWal>,
     sighting: SharedSighting,
+    kept_wal: Arc<Mutex<KeptWal>>,
 }
 
 impl OpenSlot {
@@ -93,6 +94,7 @@ impl OpenSlot {
             appended: watch::Sender::default(),
             released: watch::Sender::default(),
             sighting: Arc::clone(&sink.sighting),
+            kept_wal: Arc::clone(&sink.kept_wal),
         };
         tokio::try_join!(
             session.receive(&mut self.replication, stored, stopping),
@@ -121,7 +123,7 @@ impl SlotSession<'_> {
         let mut ticks = interval(STATUS_INTERVAL_MAX.min(sender_timeout / 4));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut released = self.released.subscribe();
-        let mut kept = KeptWal::new(self.options.kept_wal_time);
+        let mut kept = self.kept_wal.lock().await;
         let mut heard = Instant::now();
         let has_room = |rows: &DecodedRows| {
             rows.bytes < self.options.batch_bytes && rows.fault.is_none() && !rows.is_last
