@@ -5,6 +5,7 @@ mod divergence;
 mod epochs;
 mod extras;
 mod moving;
+mod positions;
 mod regions;
 mod replicated;
 mod spread;

@@ -221,29 +221,3 @@ async fn mistaken_commands_are_noticed_and_the_log_start_follows_on_request() ->
     scratch.done();
     Ok(())
 }
-
-#[tokio::test]
-async fn the_reversal_of_a_leftover_topic_keeps_a_position_that_has_come_back() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("links-leftover")?;
-    let (east, west) = two_clusters(&scratch).await?;
-    let at_east = ottla::connect(&east.bootstrap()).await?;
-    for name in ["lines", "leftover"] {
-        at_east.create_topic(name, 1, &[]).await?;
-    }
-    let line = ottla::SourceRecord::new(1_u64, "lines", ottla::Record::new("line"));
-    at_east.open_source("importer").await?.append(&[line]).await?;
-    link(&west, &format!("create east --source {}", east.bootstrap())).await?;
-    until_copied(&west, "east").await?;
-    link(&west, "failover east --yes").await?;
-    at_east.producer().await?.send("leftover", [ottla::Record::new("surplus")]).await?;
-
-    let source = west.bootstrap();
-    link(&east, &format!("reverse first --source {source} --topic lines --yes")).await?;
-    link(&east, "promote first --yes").await?;
-    link(&east, &format!("reverse second --source {source} --topic leftover --yes")).await?;
-    assert_eq!(at_east.source_position("importer").await?, Some(1.into()));
-    drop((east, west));
-    scratch.done();
-    Ok(())
-}

@@ -22,6 +22,7 @@ use crate::error::{LinkError, LinkErrorKind, LinkResult};
 use crate::extras::forget_copies;
 use crate::inventory::{is_mirror_of, source_cluster};
 use crate::limits::SAFE_SWITCHES_FROM;
+use crate::points::forget_point;
 use crate::reports::{CreateLinkOptions, CreatedLink, LinkPlan};
 use crate::sealing::LinkSecret;
 use crate::settings::{CheckedLink, LinkDefinition, StoredLink};
@@ -114,11 +115,19 @@ impl Links {
         }
         let is_reversed = options.reverse && !made.reversals.is_empty();
         let job = job.expect("the link is kept, or was created");
-        if is_reversed {
+        let was_paused = present.is_some_and(|(_, status)| status.entry.is_paused);
+        let was_interrupted = options.reverse
+            && was_reversed
+            && was_paused
+            && topics_of(&mirrors, &link.name)
+                .await?
+                .iter()
+                .any(|topic| topic.settings.is_mirrored);
+        if is_reversed || was_interrupted {
             // Its worker would not notice that the offsets go back.
             self.service.set_job_paused(caller, job, true).await?;
             let mut source = SourceCluster::new(&link);
-            Box::pin(reversal::carry_out(&made.reversals, &mut source, &mirrors, &mut made.plan))
+            Box::pin(reversal::carry_out(&mut made, was_interrupted, &mut source, &mirrors))
                 .await?;
         }
         if options.reverse {
@@ -172,6 +181,7 @@ impl Links {
         let mirrors = self.service.mirrors(caller, AclOperation::Alter)?;
         self.service.delete_job(caller, job_of(&mirrors, name).await?.0).await?;
         delete_parts(&mirrors, name).await?;
+        forget_point(&mirrors, name).await?;
         forget_copies(&mirrors, name).await?;
         let topics = topics_of(&mirrors, name).await?;
         let mirrored = topics.iter().filter(|topic| topic.settings.is_mirrored);

@@ -24,10 +24,11 @@ use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_service::MirrorService;
 use uuid::Uuid;
 
+use super::plan::MadePlan;
 use crate::configs::generation_of;
 use crate::error::{LinkError, LinkResult};
 use crate::groups::{CopiedOffsets, store_offsets, store_share_starts};
-use crate::inventory::{MirroredTopic, source_identity};
+use crate::inventory::{MirroredTopic, is_mirror_of, source_identity};
 use crate::limits::CALLS_AT_ONCE;
 use crate::points::{OldOwners, SAVED_MARK, forget_point, pause_pipelines};
 use crate::reports::{LinkPlan, SurplusRange};
@@ -110,7 +111,9 @@ pub async fn describe(
             .to_owned(),
     );
     let reversed: Vec<&TopicInfo> = topics.iter().map(|topic| &**topic).collect();
-    plan.warnings.extend(Box::pin(OldOwners::find(source, mirrors, &reversed)).await?.warnings());
+    let cut_topics = cut.iter().map(|(.., reversal)| reversal.local.id).collect();
+    plan.warnings
+        .extend(Box::pin(OldOwners::find(source, mirrors, &reversed)).await?.warnings(&cut_topics));
     let mut reversals = Vec::new();
     for (place, surplus, reversal) in cut {
         plan.topics[place].surplus = surplus;
@@ -174,23 +177,27 @@ async fn find_trimmed(
 }
 
 /// Carries out the reversals of a paused link, and notes in their plan the records that they have saved.
+///
+/// With `was_interrupted`, an earlier attempt may have moved records.
 pub async fn carry_out(
-    reversals: &[PlannedReversal],
+    MadePlan { plan, reversals }: &mut MadePlan,
+    was_interrupted: bool,
     source: &mut SourceCluster,
     mirrors: &MirrorService,
-    plan: &mut LinkPlan,
 ) -> LinkResult<()> {
+    let reversals = &reversals[..];
     let link = &Arc::clone(&source.link.name);
-    source.metadata().await?;
+    let theirs = source.metadata().await?.topics;
     let groups = source.groups().await?;
     let reversed: Vec<&TopicInfo> = reversals.iter().map(|reversal| &*reversal.local).collect();
     pause_pipelines(mirrors, &reversed).await?;
     forget_point(mirrors, link).await?;
     let owners = Box::pin(OldOwners::find(source, mirrors, &reversed)).await?;
     // First, so that an interrupted reversal leaves no position beyond its records.
-    if plan.topics.iter().any(|topic| !topic.surplus.is_empty()) {
-        Box::pin(owners.withdraw(mirrors)).await?;
-    }
+    let planned =
+        reversals.iter().filter(|reversal| !plan.topics[reversal.place].surplus.is_empty());
+    let planned: BTreeSet<TopicId> = planned.map(|reversal| reversal.local.id).collect();
+    Box::pin(owners.withdraw(mirrors, &planned)).await?;
     let seconds = mirrors.unrestricted().0.now().0 / 1_000;
     let mut changes = Vec::new();
     for reversal in reversals {
@@ -213,13 +220,18 @@ pub async fn carry_out(
     let is_saved: BTreeSet<TopicId> = saved_ids.iter().copied().collect();
     let saved: Vec<_> =
         topics.iter().filter(|topic| is_saved.contains(&topic.id)).cloned().collect();
-    if !saved.is_empty() {
-        // Producers may have added records since the plan.
-        Box::pin(owners.withdraw(mirrors)).await?;
-        let mirrored = reversals.iter().filter_map(|reversal| {
-            let local = Arc::clone(by_name.get(&reversal.local.name)?);
-            Some(MirroredTopic { source: Arc::clone(&reversal.source), local })
-        });
+    // Producers may have added records since the plan.
+    let replaced = reversals.iter().map(|reversal| &reversal.local);
+    let replaced =
+        replaced.filter(|old| by_name.get(&old.name).is_some_and(|new| new.id != old.id));
+    let replaced: BTreeSet<TopicId> = replaced.map(|old| old.id).collect();
+    Box::pin(owners.withdraw(mirrors, &(&replaced - &planned))).await?;
+    if was_interrupted || !saved.is_empty() {
+        let mirrored =
+            topics.iter().filter(|topic| is_mirror_of(topic, link)).filter_map(|local| {
+                let source = Arc::clone(theirs.get(local.name.as_str())?);
+                Some(MirroredTopic { source, local: Arc::clone(local) })
+            });
         Box::pin(rewind(mirrors, link, &groups, &mirrored.collect::<Vec<_>>())).await?;
     }
     mirrors.confirm().await?;

@@ -2,31 +2,33 @@
 //!
 //! # Documents that this cluster has already
 //!
-//! They may be those of an unrelated writer with the same name, and are then kept. They are replaced only if the source
-//! has got its own from this cluster in a later switch, or if no writer has changed them since an earlier attempt.
+//! They may be those of an unrelated writer with the same name, and are then kept. They are replaced if the source has got
+//! its own from this cluster in a later switch, if all topics that they have written are the link's mirrors, or if no writer
+//! has changed them since an earlier attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use futures_util::{StreamExt as _, stream};
-use ottla_control_api::JobSummary;
 use ottla_control_api::view::TopicInfo;
-use ottla_format::command::{DocumentRange, DocumentWrite, OwnedHold};
+use ottla_format::command::{DocumentWrite, OwnedHold};
 use ottla_format::limits::OWNED_WRITES_MAX;
 use ottla_format::owned::{
-    NewTopicIds, OwnedChange, OwnedDocuments, OwnerKeys, PIPELINE_KIND, PipelineNames,
-    STEP_INPUT_KIND, STEP_OUTPUT_KIND, with_topic_ids,
+    NewTopicIds, OwnedChange, OwnedDocuments, PIPELINE_KIND, PipelineNames, STEP_INPUT_KIND,
+    STEP_OUTPUT_KIND, with_topic_ids,
 };
-use ottla_format::point::{ClusterPoint, OwnerOrigin, PointOwner};
+use ottla_format::point::{ClusterPoint, OwnerOrigin, OwnerOutline, PointOwner, WrittenTopics};
 use ottla_model::{TopicId, printable};
 use ottla_service::{
     ConfigEdit, ConfigResource, EditKind, MirrorService, NewAlias, OtherConfigs, OwnedAttempt,
     ResourceKind,
 };
 
+use super::local::{
+    LocalOwner, delete_job, delete_owner, forget_other_origins, is_continued, local_owners, sample,
+};
 use super::stored::in_commands;
-use super::withdrawal::{is_continued, own_ids, sample};
 use crate::error::{LinkError, LinkResult};
 use crate::extras::commit_documents;
 use crate::inventory::{source_cluster, source_topic};
@@ -39,7 +41,8 @@ struct Handover<'a> {
     cluster: &'a str,
     ids: NewTopicIds,
     names: BTreeMap<TopicId, &'a str>,
-    jobs: Vec<JobSummary>,
+    /// The ids of this cluster that have written only topics that are now mirrors of the link.
+    outdated: BTreeSet<&'a str>,
     /// Whether the users of the source are known to be those of this cluster.
     has_same_users: bool,
 }
@@ -64,16 +67,18 @@ pub async fn hand_over(
     if point.owners.is_empty() && point.aliases.is_empty() && !link.is_reversed {
         return Ok(lines);
     }
-    let (service, caller) = mirrors.unrestricted();
+    let local = local_owners(mirrors).await?;
+    forget_other_origins(mirrors, &local).await?;
     let handover = Handover {
         mirrors,
         cluster,
         ids: topics.iter().filter_map(|topic| Some((source_topic(topic)?, topic.id))).collect(),
         names: topics.iter().map(|topic| (topic.id, topic.name.as_str())).collect(),
-        jobs: service.list_jobs(caller).await?,
+        outdated: outdated(mirrors, topics, &local).await?,
         has_same_users: link.settings.acls || !mirrors.has_authorizer(),
     };
     lines.extend(Box::pin(handover.aliases(&point.aliases)).await?);
+    Box::pin(handover.deletions(&point.deleted_owners, &local)).await?;
     let mut owners = Vec::new();
     for owner in &point.owners {
         let handover = &handover;
@@ -93,7 +98,7 @@ pub async fn hand_over(
     lines.extend(
         (further > 0).then(|| format!("{further} further aliases, positions or pipelines")),
     );
-    let sources = point.owners.iter().filter(|owner| !has_known_topics(&owner.outline.kind));
+    let sources = point.owners.iter().filter(|owner| !has_known_topics(&owner.outline));
     let sources: Vec<String> = sources.map(|owner| owner.id.clone()).collect();
     lines.extend(sample(&sources).map(|ids| {
         format!("any records of these sources in a topic that the link does not copy, because their positions follow: {ids}")
@@ -101,20 +106,38 @@ pub async fn hand_over(
     if link.is_reversed {
         lines.extend(Box::pin(handover.only_here(point)).await?);
     }
-    Box::pin(forget_unused_origins(mirrors)).await?;
     Ok(lines)
 }
 
-/// Whether the documents of this kind name their topics.
-fn has_known_topics(kind: &str) -> bool {
-    [PIPELINE_KIND, STEP_INPUT_KIND, STEP_OUTPUT_KIND].contains(&kind)
+fn has_known_topics(owner: &OwnerOutline) -> bool {
+    [PIPELINE_KIND, STEP_INPUT_KIND, STEP_OUTPUT_KIND].contains(&&*owner.kind)
+        || owner.written.as_ref().is_some_and(|written| !written.has_more)
+}
+
+/// See [`Handover::outdated`].
+async fn outdated<'a>(
+    mirrors: &MirrorService,
+    topics: &[Arc<TopicInfo>],
+    owners: &'a [LocalOwner],
+) -> LinkResult<BTreeSet<&'a str>> {
+    let mirrored = topics.iter().filter(|topic| topic.settings.is_mirrored);
+    let mirrored: BTreeSet<TopicId> = mirrored.map(|topic| topic.id).collect();
+    let present: BTreeSet<TopicId> = mirrors.topics().await?.iter().map(|topic| topic.id).collect();
+    let outdated = owners.iter().filter(|owner| {
+        owner.written.as_ref().is_some_and(|written| {
+            let topics = &written.topics & &present;
+            !written.has_more && !topics.is_empty() && topics.is_subset(&mirrored)
+        })
+    });
+    Ok(outdated.map(|owner| owner.id.as_str()).collect())
 }
 
 impl Handover<'_> {
     /// The line about the things of the old site that the source may have deleted.
     async fn only_here(&self, point: &ClusterPoint) -> LinkResult<Option<String>> {
         let (service, caller) = self.mirrors.unrestricted();
-        let mut names = own_ids(self.mirrors).await?;
+        let owners = local_owners(self.mirrors).await?.into_iter();
+        let mut names: Vec<String> = owners.map(|owner| owner.id).collect();
         let ids: BTreeSet<&str> = point.owners.iter().map(|owner| owner.id.as_str()).collect();
         names.retain(|id| !ids.contains(id.as_str()));
         let theirs: BTreeSet<&str> = point.aliases.iter().map(|(name, _)| name.as_str()).collect();
@@ -124,6 +147,33 @@ impl Handover<'_> {
         Ok(sample(&names).map(|names| {
             format!("deletions at the source. It lacks these positions, pipelines and aliases, which stay here: {names}")
         }))
+    }
+
+    /// Deletes the ids that the source has got from this cluster, and has deleted.
+    async fn deletions(
+        &self,
+        deleted: &[(String, OwnerOrigin)],
+        local: &[LocalOwner],
+    ) -> LinkResult<()> {
+        let (service, caller) = self.mirrors.unrestricted();
+        for (id, theirs) in deleted {
+            if local.iter().any(|owner| owner.id == *id)
+                && is_continued(self.mirrors, id, Some(theirs)).await?
+            {
+                delete_owner(self.mirrors, id).await?;
+                // A later id of that name is then safe from the same deletion.
+                let note = (OwnerOrigin::key(id), Some(self.origin_after(Some(theirs)).encode()));
+                commit_documents(&mut service.documents(caller), vec![note]).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn origin_after(&self, theirs: Option<&OwnerOrigin>) -> OwnerOrigin {
+        OwnerOrigin {
+            cluster: self.cluster.to_owned(),
+            generation: theirs.map_or(0, |origin| origin.generation).saturating_add(1),
+        }
     }
 
     async fn aliases(&self, aliases: &[(String, TopicId)]) -> LinkResult<Vec<String>> {
@@ -168,32 +218,46 @@ impl Handover<'_> {
             let state = names.state_topic();
             !self.names.values().any(|name| *name == state)
         });
-        let writes = self.writes_of(owner).filter(|_| !lacks_state).ok_or_else(|| {
+        let uncopied = || {
             LinkError::invalid(
                 "it does not follow, because the link does not copy all of its topics",
             )
-        })?;
+        };
+        let writes = self.writes_of(owner).filter(|_| !lacks_state).ok_or_else(uncopied)?;
+        let written = owner
+            .outline
+            .written
+            .as_ref()
+            .map(|theirs| self.written_here(theirs).ok_or_else(uncopied));
+        let written = written.transpose()?;
         let (service, caller) = self.mirrors.unrestricted();
         let present = service.read_owned(caller, &owner.id, "").await?;
         let theirs = owner.outline.origin.as_ref();
-        let origin = OwnerOrigin {
-            cluster: self.cluster.to_owned(),
-            generation: theirs.map_or(0, |origin| origin.generation).saturating_add(1),
-        };
-        let is_continued = is_continued(self.mirrors, owner).await?;
+        let origin = self.origin_after(theirs);
+        let is_replaced = self.outdated.contains(owner.id.as_str())
+            || is_continued(self.mirrors, &owner.id, theirs).await?;
         let nonce = nonce_of(&owner.id, &origin);
-        if present.version.exists() && present.version.nonce != nonce && !is_continued {
+        if present.version.exists() && present.version.nonce != nonce && !is_replaced {
             return Err(LinkError::invalid(
                 "this cluster keeps its own of that name, whose position may not match the copied records",
             ));
         }
         self.replace(owner, present, writes, nonce).await?;
-        let note = (OwnerOrigin::key(&owner.id), Some(origin.encode()));
-        commit_documents(&mut service.documents(caller), vec![note]).await?;
+        let notes = vec![
+            (OwnerOrigin::key(&owner.id), Some(origin.encode())),
+            (WrittenTopics::key(&owner.id), written.as_ref().map(WrittenTopics::encode)),
+        ];
+        commit_documents(&mut service.documents(caller), notes).await?;
         match pipeline {
             Some(names) => Box::pin(self.start_pipeline(owner, names)).await,
             None => Ok(()),
         }
+    }
+
+    /// The mirrors of some topics. `None`: one of them has no mirror.
+    fn written_here(&self, theirs: &WrittenTopics) -> Option<WrittenTopics> {
+        let topics = theirs.topics.iter().map(|topic| self.ids.get(topic).copied());
+        Some(WrittenTopics { topics: topics.collect::<Option<_>>()?, has_more: theirs.has_more })
     }
 
     /// The documents of an id, with the ids of the mirrors. `None`: a topic of it has no mirror.
@@ -261,9 +325,7 @@ impl Handover<'_> {
         for result in service.alter_configs(caller, changes, OtherConfigs::Kept, false).await {
             result?;
         }
-        if let Some(earlier) = self.jobs.iter().find(|job| is_job_of(job, &owner.id)) {
-            service.delete_job(caller, earlier.job).await?;
-        }
+        delete_job(self.mirrors, &owner.id).await?;
         let Some(theirs) = &owner.outline.job else {
             return Err(LinkError::invalid(
                 "it had no job at the source: apply the pipeline again",
@@ -282,28 +344,8 @@ impl Handover<'_> {
     }
 }
 
-fn is_job_of(job: &JobSummary, id: &str) -> bool {
-    *job.kind == *PIPELINE_KIND && *job.name == *id
-}
-
 /// Every attempt of one handover has this nonce, so it recognizes the documents that an earlier attempt has written.
 fn nonce_of(id: &str, origin: &OwnerOrigin) -> u64 {
     let hash = digest(&SHA256, &[&origin.encode(), id.as_bytes()].concat());
     u64::from_le_bytes(*hash.as_ref().first_chunk().expect("a digest is longer"))
-}
-
-/// Removes the notes about ids that have been deleted since their switch.
-async fn forget_unused_origins(mirrors: &MirrorService) -> LinkResult<()> {
-    let (service, caller) = mirrors.unrestricted();
-    let all = DocumentRange::Prefix(OwnerOrigin::PREFIX.into());
-    let notes = service.documents(caller).read(vec![all]).await?.concat();
-    let heads = service.documents(caller).read(vec![OwnerKeys("").heads()]).await?.concat();
-    let used = heads.iter().filter_map(|head| OwnerKeys::of_head(&head.key));
-    let used: BTreeSet<Arc<str>> = used.map(|keys| OwnerOrigin::key(keys.0)).collect();
-    let unused = notes.into_iter().filter(|note| !used.contains(&note.key));
-    let removals: Vec<_> = unused.map(|note| (note.key, None)).collect();
-    if removals.is_empty() {
-        return Ok(());
-    }
-    commit_documents(&mut service.documents(caller), removals).await
 }

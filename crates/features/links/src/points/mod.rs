@@ -8,11 +8,13 @@
 //! | `stored` | the documents of the link |
 //! | `handover` | their way into this cluster's aliases, transactional ids and jobs |
 //! | `withdrawal` | those of this cluster, in a reversal |
+//! | `local` | reads and deletes those of this cluster |
 
 mod handover;
+mod local;
 mod stored;
 mod withdrawal;
 
 pub use self::handover::hand_over;
-pub use self::stored::{PointDigests, StoredPoint, forget_point, is_point_exact};
+pub use self::stored::{PointDigests, StoredPoint, forget_point, holds_of, is_point_exact};
 pub use self::withdrawal::{OldOwners, SAVED_MARK, pause_pipelines};

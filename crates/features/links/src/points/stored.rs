@@ -5,23 +5,24 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use bytes::Bytes;
-use ottla_format::codec::ByteReader;
-use ottla_format::command::{DocumentRange, DocumentWrite};
-use ottla_format::point::{ClusterPoint, PointOwner, exact_point_key};
+use ottla_format::command::{DocumentRange, DocumentWrite, OwnedHold};
+use ottla_format::hold::RecordHold;
+use ottla_format::point::{ClusterPoint, PointOwner, decode_note, encode_note, exact_point_key};
 use ottla_format::state::DocumentEntry;
-use ottla_format::wire_value::WireValue;
+use ottla_model::TopicId;
 use ottla_service::MirrorService;
 
 use crate::error::LinkResult;
 use crate::extras::{commit_documents, prefix_of};
 use crate::limits::POINT_COMMAND_BYTES;
 
-/// The first byte of each value that is not a client's.
-const VERSION: u8 = 1;
-
 const SUMMARY: &str = "about";
 const ALIAS: &str = "alias\0";
 const OWNER: &str = "owner\0";
+const DELETED: &str = "deleted\0";
+
+/// The key of the link's hold on a mirror follows. The hold is written and removed together with this document.
+const HOLD: &str = "holds\0";
 
 /// Stands between the key of an id's outline and the key of one of its documents.
 const DOCUMENT: char = '/';
@@ -30,17 +31,10 @@ fn point_prefix(link: &str) -> String {
     prefix_of(link) + "point\0"
 }
 
-fn encoded(value: &impl WireValue) -> Bytes {
-    let mut bytes = vec![VERSION];
-    value.put(&mut bytes);
-    bytes.into()
-}
-
-fn decoded<T: WireValue>(value: &[u8]) -> Option<T> {
-    T::read(&mut ByteReader::new(value.strip_prefix(&[VERSION])?), "copied point").ok()
-}
-
-async fn read(mirrors: &MirrorService, range: DocumentRange) -> LinkResult<Vec<DocumentEntry>> {
+pub(super) async fn read(
+    mirrors: &MirrorService,
+    range: DocumentRange,
+) -> LinkResult<Vec<DocumentEntry>> {
     let (service, caller) = mirrors.unrestricted();
     Ok(service.documents(caller).read(vec![range]).await?.concat())
 }
@@ -53,12 +47,17 @@ pub async fn is_point_exact(mirrors: &MirrorService, link: &str) -> LinkResult<b
 /// Removes the point of a link that does not run.
 pub async fn forget_point(mirrors: &MirrorService, link: &str) -> LinkResult<()> {
     let mut documents = read(mirrors, DocumentRange::Key(exact_point_key(link))).await?;
-    documents.extend(read(mirrors, DocumentRange::Prefix(point_prefix(link).into())).await?);
+    let prefix = point_prefix(link);
+    documents.extend(read(mirrors, DocumentRange::Prefix(prefix.as_str().into())).await?);
     if documents.is_empty() {
         return Ok(());
     }
     let (service, caller) = mirrors.unrestricted();
-    let removals = documents.into_iter().map(|document| (document.key, None)).collect();
+    let relative = documents.iter().filter_map(|document| document.key.strip_prefix(&prefix));
+    let holds: Vec<Arc<str>> =
+        relative.filter_map(|key| key.strip_prefix(HOLD)).map(Arc::from).collect();
+    let keys = holds.into_iter().chain(documents.into_iter().map(|document| document.key));
+    let removals = keys.map(|key| (key, None)).collect();
     commit_documents(&mut service.documents(caller), removals).await
 }
 
@@ -92,15 +91,19 @@ impl StoredPoint {
         let mut incomplete = BTreeSet::new();
         for (key, value) in documents {
             if key == SUMMARY {
-                summary = decoded(value);
+                summary = decode_note(value);
             } else if let Some(name) = key.strip_prefix(ALIAS) {
-                point.aliases.extend(decoded(value).map(|topic| (name.to_owned(), topic)));
+                point.aliases.extend(decode_note(value).map(|topic| (name.to_owned(), topic)));
+            } else if let Some(id) = key.strip_prefix(DELETED) {
+                point
+                    .deleted_owners
+                    .extend(decode_note(value).map(|origin| (id.to_owned(), origin)));
             } else if let Some((id, rest)) = split_owner_key(key) {
                 let owner = point.owners.last_mut().filter(|owner| owner.id == id);
                 match (
                     rest.strip_prefix(DOCUMENT),
                     owner,
-                    decoded(value).filter(|_| rest.is_empty()),
+                    decode_note(value).filter(|_| rest.is_empty()),
                 ) {
                     (Some(key), Some(owner), _) => {
                         let document = (key.into(), Some(value.clone()));
@@ -156,17 +159,32 @@ impl PointDigests {
         &mut self,
         point: &ClusterPoint,
         problems: Vec<String>,
+        holds: BTreeMap<Arc<str>, RecordHold>,
     ) -> Vec<Vec<DocumentWrite>> {
         let mut earlier = std::mem::take(&mut self.stored);
-        let summary = (SUMMARY.to_owned(), Some(encoded(&(point.has_hidden_owners, problems))));
+        let summary = (SUMMARY.to_owned(), Some(encode_note(&(point.has_hidden_owners, problems))));
         let mut changes = vec![self.changes(&mut earlier, [summary])];
         for (name, topic) in &point.aliases {
-            let alias = (format!("{ALIAS}{name}"), Some(encoded(topic)));
+            let alias = (format!("{ALIAS}{name}"), Some(encode_note(topic)));
             changes.push(self.changes(&mut earlier, [alias]));
+        }
+        for (id, origin) in &point.deleted_owners {
+            let deleted = (format!("{DELETED}{id}"), Some(encode_note(origin)));
+            changes.push(self.changes(&mut earlier, [deleted]));
+        }
+        for (key, hold) in holds {
+            let copy = (format!("{HOLD}{key}"), Some(hold.encode()));
+            let mut writes = self.changes(&mut earlier, [copy]);
+            writes.extend(
+                writes.first().map(|copy| DocumentWrite { key, value: copy.value.clone() }),
+            );
+            changes.push(writes);
         }
         for owner in &point.owners {
             changes.push(self.owner_changes(&mut earlier, owner));
         }
+        let ended = earlier.keys().filter_map(|key| key.strip_prefix(HOLD));
+        changes.push(ended.map(|key| DocumentWrite { key: key.into(), value: None }).collect());
         // In the order of the keys, so an outline goes before its documents.
         changes.push(earlier.keys().map(|key| self.write(key, None)).collect());
         in_commands(changes)
@@ -195,7 +213,7 @@ impl PointDigests {
             earlier.remove(&key);
             writes.push(self.write(&key, None));
         }
-        let outline = encoded(&owner.outline);
+        let outline = encode_note(&owner.outline);
         if bytes_of(&writes) + outline.len() + self.prefix.len() + first.len() > POINT_COMMAND_BYTES
         {
             earlier.remove(&outline_key);
@@ -228,6 +246,23 @@ impl PointDigests {
     }
 }
 
+/// The holds of a link, by their keys: the records of each mirror that some owner of a point needs.
+pub fn holds_of(
+    link: &str,
+    point: &ClusterPoint,
+    mirrors: &BTreeMap<TopicId, TopicId>,
+) -> BTreeMap<Arc<str>, RecordHold> {
+    let mut widest: BTreeMap<TopicId, OwnedHold> = BTreeMap::new();
+    for hold in point.owners.iter().flat_map(|owner| &owner.outline.holds) {
+        widest.entry(hold.topic).or_insert_with(|| hold.clone()).widen(&hold.offsets);
+    }
+    let holder = [RecordHold::OF_LINK, link].concat();
+    let holds = widest.into_values().filter_map(|OwnedHold { topic, offsets }| {
+        Some((RecordHold::key(*mirrors.get(&topic)?, &holder), RecordHold { offsets, until: None }))
+    });
+    holds.collect()
+}
+
 fn bytes_of(writes: &[DocumentWrite]) -> usize {
     writes.iter().map(|write| write.key.len() + write.value.as_ref().map_or(0, Bytes::len)).sum()
 }
@@ -255,15 +290,19 @@ pub(super) fn in_commands(changes: Vec<Vec<DocumentWrite>>) -> Vec<Vec<DocumentW
 #[cfg(test)]
 mod tests {
     use ottla_format::point::OwnerOutline;
-    use ottla_model::TopicId;
 
     use super::*;
 
     type Document<'a> = (&'a str, Option<&'a [u8]>);
 
     fn owner(id: &str, documents: Option<&[Document<'_>]>) -> PointOwner {
-        let outline =
-            OwnerOutline { kind: "source".into(), holds: vec![], job: None, origin: None };
+        let outline = OwnerOutline {
+            kind: "source".into(),
+            holds: vec![],
+            job: None,
+            origin: None,
+            written: None,
+        };
         let own =
             |(key, value): &Document<'_>| (Arc::from(*key), value.map(Bytes::copy_from_slice));
         PointOwner {
@@ -278,7 +317,7 @@ mod tests {
     }
 
     fn advance(digests: &mut PointDigests, point: &ClusterPoint) -> Vec<Vec<DocumentWrite>> {
-        digests.advance(point, Vec::new())
+        digests.advance(point, Vec::new(), BTreeMap::new())
     }
 
     fn store(table: &mut BTreeMap<Arc<str>, Bytes>, writes: &[DocumentWrite]) -> StoredPoint {

@@ -1,25 +1,21 @@
 //! The positions and pipelines of the old site in a reversal.
 //!
-//! A position may name records that the reversal moves away, and its writer would then skip them. So a reversal that moves
-//! records deletes the positions that belong to its topics. The next switch brings those of the new source.
+//! A position may name records that the reversal moves away, and its writer would then skip them. So a reversal deletes each
+//! position that depends on a topic from which it moves records. The next switch brings the position of the new source.
 //!
-//! A source does not store its topics. It belongs to the reversed ones if the new source has continued it, or if this cluster
-//! has no other topic that it could write.
+//! The state machine notes the topics that an id writes from feature level 16 on. A source without that note counts as a
+//! writer of all reversed topics if the new source has continued it, or if this cluster has no other topic.
 
 use std::collections::BTreeSet;
 
 use ottla_control_api::view::TopicInfo;
-use ottla_format::command::DocumentRange;
-use ottla_format::owned::{
-    NewTopicIds, OwnerKeys, PIPELINE_KIND, PipelineNames, STEP_INPUT_KIND, STEP_OUTPUT_KIND,
-    with_topic_ids,
-};
-use ottla_format::point::{OwnerOrigin, PointOwner, PointVersion};
-use ottla_model::{NamespaceName, printable};
-use ottla_service::{MirrorService, ServiceErrorKind};
+use ottla_format::owned::{PIPELINE_KIND, PipelineNames, STEP_INPUT_KIND, STEP_OUTPUT_KIND};
+use ottla_format::point::PointVersion;
+use ottla_model::TopicId;
+use ottla_service::MirrorService;
 
-use crate::checkpoint::NameSample;
-use crate::error::{LinkError, LinkResult};
+use super::local::{LocalOwner, delete_owner, is_continued, local_owners, sample};
+use crate::error::LinkResult;
 use crate::limits::SAFE_SWITCHES_FROM;
 use crate::source::SourceCluster;
 
@@ -29,35 +25,10 @@ pub const SAVED_MARK: &str = "-unmirrored-";
 /// The transactional ids of this cluster that own documents, by their relation to the topics of a reversal.
 #[derive(Default)]
 pub struct OldOwners {
-    related: Vec<String>,
-    /// The sources that may write any topic.
+    /// Each with the topics on which it depends.
+    related: Vec<(String, BTreeSet<TopicId>)>,
+    /// Those that may write any topic.
     unknown: Vec<String>,
-}
-
-/// The transactional ids of the namespace `default` that own documents.
-pub(super) async fn own_ids(mirrors: &MirrorService) -> LinkResult<Vec<String>> {
-    let (service, caller) = mirrors.unrestricted();
-    let heads = service.documents(caller).read(vec![OwnerKeys("").heads()]).await?.concat();
-    let ids = heads.iter().filter_map(|head| OwnerKeys::of_head(&head.key)).map(|keys| keys.0);
-    Ok(ids.filter(|id| !NamespaceName::is_reserved(id)).map(str::to_owned).collect())
-}
-
-/// Whether the source has got the documents of an id from this cluster, and this cluster has not taken them back since.
-pub(super) async fn is_continued(mirrors: &MirrorService, owner: &PointOwner) -> LinkResult<bool> {
-    let (service, caller) = mirrors.unrestricted();
-    let cluster = service.cluster_id().to_string();
-    let Some(theirs) = owner.outline.origin.as_ref().filter(|origin| origin.cluster == cluster)
-    else {
-        return Ok(false);
-    };
-    let key = DocumentRange::Key(OwnerOrigin::key(&owner.id));
-    let noted = service.documents(caller).read(vec![key]).await?.concat();
-    let own = noted.first().and_then(|note| OwnerOrigin::decode(&note.value));
-    Ok(theirs.generation > own.map_or(0, |own| own.generation))
-}
-
-pub(super) fn sample(names: &[String]) -> Option<String> {
-    NameSample::of(names.iter().map(|name| printable(name))).text()
 }
 
 impl OldOwners {
@@ -68,46 +39,60 @@ impl OldOwners {
         reversed: &[&TopicInfo],
     ) -> LinkResult<Self> {
         let mut found = Self::default();
-        let ids = own_ids(mirrors).await?;
-        let has_points = !ids.is_empty() && mirrors.has_level(SAFE_SWITCHES_FROM).await?;
+        let owners = local_owners(mirrors).await?;
+        let has_points = !owners.is_empty() && mirrors.has_level(SAFE_SWITCHES_FROM).await?;
         let theirs = if has_points { source.point(PointVersion::default()).await? } else { None };
-        let Some(theirs) = theirs else { return Ok(Self { unknown: ids, ..found }) };
-        let (service, caller) = mirrors.unrestricted();
+        let Some(theirs) = theirs else {
+            return Ok(Self {
+                unknown: owners.into_iter().map(|owner| owner.id).collect(),
+                ..found
+            });
+        };
         let mut continued = BTreeSet::new();
         for owner in &theirs.point.owners {
-            continued.extend(is_continued(mirrors, owner).await?.then_some(owner.id.as_str()));
+            if is_continued(mirrors, &owner.id, owner.outline.origin.as_ref()).await? {
+                continued.insert(owner.id.as_str());
+            }
         }
-        let same_ids: NewTopicIds = reversed.iter().map(|topic| (topic.id, topic.id)).collect();
+        let all: BTreeSet<TopicId> = reversed.iter().map(|topic| topic.id).collect();
         let has_other_topics = mirrors.topics().await?.iter().any(|topic| {
             let name = topic.name.as_str();
             let is_of_ottla = name.starts_with("__")
                 || name.contains(SAVED_MARK)
                 || PipelineNames::of_reserved_topic(name).is_some();
-            !is_of_ottla && !topic.settings.is_mirrored && !same_ids.contains_key(&topic.id)
+            !is_of_ottla && !topic.settings.is_mirrored && !all.contains(&topic.id)
         });
-        for id in ids {
-            let owned = service.read_owned(caller, &id, "topics").await?;
-            let is_related = match &*owned.kind {
-                PIPELINE_KIND => PipelineNames::of_transactional_id(&id).is_some_and(|names| {
-                    reversed.iter().any(|topic| topic.name.as_str() == names.state_topic())
-                }),
-                STEP_INPUT_KIND | STEP_OUTPUT_KIND => owned.documents.iter().all(|entry| {
-                    with_topic_ids(&owned.kind, &entry.key, &entry.value, &same_ids).is_some()
-                }),
-                _ if has_other_topics && !continued.contains(id.as_str()) => {
+        for LocalOwner { id, head, written } in owners {
+            let is_continued = continued.contains(id.as_str());
+            let written = written.filter(|written| !written.has_more).map(|written| written.topics);
+            let topics = match (&*head.kind, written) {
+                (PIPELINE_KIND, _) if !has_state_among(&id, reversed) => continue,
+                // An input that also reads other topics is not the other site's.
+                (STEP_INPUT_KIND, _) if !head.held.is_subset(&all) => continue,
+                (STEP_INPUT_KIND, _) => head.held,
+                (_, Some(written)) => &written | &head.held,
+                (PIPELINE_KIND, None) => all.clone(),
+                (STEP_OUTPUT_KIND, None) if !is_continued => continue,
+                (_, None) if is_continued || !has_other_topics => all.clone(),
+                (_, None) => {
                     found.unknown.push(id);
                     continue;
                 }
-                _ => true,
             };
-            found.related.extend(is_related.then_some(id));
+            found.related.push((id, topics));
         }
         Ok(found)
     }
 
-    /// The lines for the plan of a reversal that moves records.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let deleted = sample(&self.related).map(|ids| {
+    /// Those that depend on one of the topics from which records are moved.
+    fn affected_by(&self, cut: &BTreeSet<TopicId>) -> Vec<String> {
+        let affected = self.related.iter().filter(|(_, topics)| !topics.is_disjoint(cut));
+        affected.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The lines for the plan of a reversal that moves records of these topics.
+    pub fn warnings(&self, cut: &BTreeSet<TopicId>) -> impl Iterator<Item = String> {
+        let deleted = sample(&self.affected_by(cut)).map(|ids| {
             format!(
                 "these positions and pipelines may name moved records, and are deleted: {ids}. The next switch brings those \
                  that the source has"
@@ -122,38 +107,29 @@ impl OldOwners {
         deleted.into_iter().chain(kept)
     }
 
-    /// Deletes those that belong to the reversed topics.
-    pub async fn withdraw(&self, mirrors: &MirrorService) -> LinkResult<()> {
-        let (service, caller) = mirrors.unrestricted();
-        let jobs = service.list_jobs(caller).await?;
-        for id in &self.related {
-            if let Some(job) =
-                jobs.iter().find(|job| *job.kind == *PIPELINE_KIND && *job.name == **id)
-            {
-                service.delete_job(caller, job.job).await?;
-            }
-            match service.delete_owned(caller, id).await {
-                Err(error) if error.kind != ServiceErrorKind::ResourceNotFound => {
-                    let error = LinkError::from(error);
-                    let message =
-                        format!("cannot delete the position of {:.255}: {error}", printable(id));
-                    return Err(LinkError::new(error.kind, message));
-                }
-                _ => {}
-            }
+    /// Deletes those that depend on one of these topics.
+    pub async fn withdraw(
+        &self,
+        mirrors: &MirrorService,
+        cut: &BTreeSet<TopicId>,
+    ) -> LinkResult<()> {
+        for id in self.affected_by(cut) {
+            Box::pin(delete_owner(mirrors, &id)).await?;
         }
         Ok(())
     }
 }
 
+fn has_state_among(id: &str, topics: &[&TopicInfo]) -> bool {
+    let state = PipelineNames::of_transactional_id(id).map(PipelineNames::state_topic);
+    topics.iter().any(|topic| Some(topic.name.as_str()) == state.as_deref())
+}
+
 /// Pauses the pipelines whose state is among these topics, which a reversal is about to make read-only.
 pub async fn pause_pipelines(mirrors: &MirrorService, topics: &[&TopicInfo]) -> LinkResult<()> {
     let (service, caller) = mirrors.unrestricted();
-    let pipelines =
-        topics.iter().filter_map(|topic| PipelineNames::of_state_topic(topic.name.as_str()));
-    let ids: BTreeSet<String> = pipelines.map(PipelineNames::transactional_id).collect();
     for job in service.list_jobs(caller).await? {
-        if *job.kind == *PIPELINE_KIND && ids.contains(&*job.name) && !job.is_paused {
+        if *job.kind == *PIPELINE_KIND && !job.is_paused && has_state_among(&job.name, topics) {
             service.set_job_paused(caller, job.job, true).await?;
         }
     }

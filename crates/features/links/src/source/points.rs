@@ -1,5 +1,7 @@
 //! The points of an Ottla, through its private API.
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiVersionsRequest;
 use ottla_client::kafka::text;
@@ -8,7 +10,7 @@ use ottla_format::limits::{
 };
 use ottla_format::owned::{OwnedAnswer, OwnedCall};
 use ottla_format::point::{ClusterPoint, PointOwner, PointQuery, PointVersion};
-use ottla_model::TopicName;
+use ottla_model::{TopicId, TopicName};
 use ottla_wire::owned::{OWNED_KEY, OWNED_SOFTWARE, OWNED_VERSION, OwnedRequest};
 
 use super::{SourceCluster, SourceConnection, check_source_code};
@@ -41,8 +43,18 @@ impl SourceCluster {
         if !link.settings.prefix.is_empty() {
             // They name topics without the prefix.
             found.point.owners.clear();
+            found.point.deleted_owners.clear();
             found.point.aliases.clear();
         }
+        let excluded = found.point.topics.iter().filter(|topic| !link.topics.has(&topic.name));
+        let excluded: BTreeSet<TopicId> = excluded.map(|topic| topic.id).collect();
+        // The link's creator does not want the records of these topics, and so not the position of a writer of only them.
+        found.point.owners.retain_mut(|owner| {
+            let Some(written) = &mut owner.outline.written else { return true };
+            let had_topics = !written.topics.is_empty();
+            written.topics.retain(|topic| !excluded.contains(topic));
+            !had_topics || written.has_more || !written.topics.is_empty()
+        });
         Ok(Some(found))
     }
 }
@@ -110,6 +122,7 @@ fn is_valid(point: &ClusterPoint) -> bool {
             })
     };
     point.owners.iter().all(is_storable)
+        && point.deleted_owners.iter().all(|(id, _)| id.len() <= TRANSACTIONAL_ID_BYTES_MAX)
         && point.groups.iter().all(|copy| copy.check_texts().is_ok())
         && point.aliases.iter().all(|(name, _)| TopicName::new(name).is_ok())
 }

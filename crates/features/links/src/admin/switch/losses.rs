@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
+use ottla_control_api::topic_configs::SCHEMA_VALIDATION;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Offset, TimestampMs, counted, printable};
 use ottla_service::MirrorService;
@@ -87,8 +88,21 @@ pub fn of_last_report(
         Some(format!("topic {}: all records since it stopped: {reason}", topic.name))
     }));
     lines.extend(topics.iter().filter_map(|topic| pending_check(topic)));
+    lines.extend(link.and_then(|link| own_validation(&link.stored.settings, topics)));
     lines.extend(health.problems);
     lines
+}
+
+/// The line about mirrors that check schemas although their link copies none. Version 0.4.0 has copied that config.
+pub fn own_validation(settings: &LinkSettings, topics: &[Arc<TopicInfo>]) -> Option<String> {
+    let checked = topics.iter().filter(|topic| {
+        settings.schema_registry.is_none()
+            && topic.configs.get(SCHEMA_VALIDATION).is_some_and(|value| value != "none")
+    });
+    let names = NameSample::of(checked.map(|topic| topic.name.to_string())).text()?;
+    Some(format!(
+        "the schemas that {SCHEMA_VALIDATION} needs in these topics, which refuse records without them: {names}"
+    ))
 }
 
 fn beyond_the_copy(groups: &str) -> String {

@@ -10,7 +10,7 @@ use ottla_format::point::{ClusterPoint, PointVersion};
 use ottla_model::{LeaderEpoch, Offset, TopicId, counted, printable};
 use ottla_service::{MirrorService, Service};
 
-use super::losses::left_at_source;
+use super::losses::{left_at_source, own_validation};
 use super::{SwitchedMirrors, skip_identifiers, switch, waiting};
 use crate::admin::plan::ONLY_IN_POINTS;
 use crate::admin::status::MeasuredLag;
@@ -115,6 +115,7 @@ impl Promotion<'_> {
         report
             .may_be_missing
             .extend(conflicts.chain(expired).chain(denied).chain(extras).chain(unfollowed));
+        report.may_be_missing.extend(own_validation(&self.stored.settings, self.wanted));
         Ok(report)
     }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use super::stage::plan_after;
 use crate::error::LinkResult;
 use crate::limits::{POINT_WAIT_MAX, PROBLEMS_MAX};
-use crate::points::PointDigests;
+use crate::points::{PointDigests, holds_of};
 use crate::settings::CheckedLink;
 use crate::source::{SourceCluster, SourcePoint};
 use crate::worker::gate::PointGoal;
@@ -150,11 +150,11 @@ impl PointFollower {
         next: &PlannedPoint,
         groups: Vec<CopiedGroup>,
     ) -> Option<OfferedPoint> {
-        let documents = self
-            .digests
-            .as_mut()
-            .expect("`read` has loaded them")
-            .advance(&next.point, next.problems_of(&shared.link));
+        let documents = self.digests.as_mut().expect("`read` has loaded them").advance(
+            &next.point,
+            next.problems_of(&shared.link),
+            holds_of(&shared.link.name, &next.point, &next.mirror_ids()),
+        );
         self.known = next.point.version;
         let ends = next.ends();
         let is_stored =
