@@ -293,7 +293,7 @@ impl ControlPlane for BrokenRule {
             (
                 RuleDefect::StaleCopierAccepted,
                 CommandBody::AppendCopies(_) | CommandBody::CopyPoint(_),
-            ) => Box::pin(links::append_despite_fence(Arc::clone(&self.inner), command)),
+            ) => links::append_despite_fence(Arc::clone(&self.inner), command),
             (RuleDefect::CopiedProducersRemembered, CommandBody::CommitObjects(commit)) => {
                 links::commit_as_duplicates(&*self.inner, commit.clone())
             }

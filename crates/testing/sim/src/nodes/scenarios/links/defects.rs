@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use ottla_control_api::{
     AppliedCommand, CallError, CallFuture, ControlPlane, MirrorConfigs, TypedCalls as _, queries,
@@ -17,6 +18,7 @@ use crate::nodes::lock;
 /// The facts that a scenario tells its defects, because no single control plane has them.
 pub(super) static FACTS: Mutex<SwitchFacts> = Mutex::new(SwitchFacts {
     is_failback: false,
+    has_stored_point: false,
     earlier_producers: BTreeSet::new(),
     east_offsets: Vec::new(),
     compacted_end: Offset::ZERO,
@@ -26,6 +28,8 @@ pub(super) static FACTS: Mutex<SwitchFacts> = Mutex::new(SwitchFacts {
 pub(super) struct SwitchFacts {
     /// Whether the reversal has begun.
     pub is_failback: bool,
+    /// Whether the link has sent its first point.
+    pub has_stored_point: bool,
     /// The producers that have written before the last switch.
     pub earlier_producers: BTreeSet<ProducerId>,
     /// The offsets that the east had at the cut, in the partitions of the site that switches next.
@@ -51,6 +55,8 @@ pub enum SwitchDefect {
     OffsetsOnlyMoveForward,
     /// After the failback, a topic has the generation from before the failover.
     GenerationNotRaised,
+    /// The records of later points are stored without their positions.
+    PositionsStayBehind,
 }
 
 impl SwitchDefect {
@@ -74,6 +80,12 @@ impl SwitchDefect {
                 CommandBody::ChangeMirror(MirrorChange::Switch { topic, .. }),
             ) if is_failback => {
                 Box::pin(switch_with_old_generation(Arc::clone(control), *topic, command.clone()))
+            }
+            (Self::PositionsStayBehind, CommandBody::CopyPoint(point)) => {
+                let mut point = point.clone();
+                let is_later = std::mem::replace(&mut lock(&FACTS).has_stored_point, true);
+                point.documents.retain(|_| !is_later);
+                control.propose(CommandBody::CopyPoint(point))
             }
             (_, CommandBody::ChangeMirror(change)) => {
                 control.propose(CommandBody::ChangeMirror(self.distort(change.clone())))
@@ -131,7 +143,16 @@ async fn switch_with_old_generation(
     Ok(applied)
 }
 
-pub async fn append_despite_fence(
+/// It has a task of its own, because the end of the lease cancels the worker.
+pub fn append_despite_fence(
+    control: Arc<dyn ControlPlane>,
+    command: CommandBody,
+) -> CallFuture<AppliedCommand> {
+    let append = tokio::spawn(append_under_next_lease(control, command));
+    Box::pin(async move { append.await.expect("the defect does not panic") })
+}
+
+async fn append_under_next_lease(
     control: Arc<dyn ControlPlane>,
     command: CommandBody,
 ) -> Result<AppliedCommand, CallError> {
@@ -147,7 +168,12 @@ pub async fn append_despite_fence(
     if !matches!(applied.reply, CommandReply::CopiesAppended(Err(_))) {
         return Ok(applied);
     }
-    let present = control.held_lease(append.job).await?;
+    // The job may wait for the same broker, which then has no lease yet.
+    let mut present = control.held_lease(append.job).await?;
+    while present.is_none() {
+        ottla_env::delay(Duration::from_millis(500)).await;
+        present = control.held_lease(append.job).await?;
+    }
     if let Some(lease) = present.filter(|lease| lease.epoch != append.output.lease) {
         append.output.lease = lease.epoch;
         append.output.output = JobOutput(1_000);

@@ -2,10 +2,11 @@
 //!
 //! K1: after a promotion, both sides give a `read_committed` reader the same records at the same offsets.
 //! K2: a record that is acknowledged after a switch is at its offset. K3: a reversal loses no committed record.
-//! `switches` has K4 to K7.
+//! `switches` has K4 to K7, and `points` has K8.
 
 mod clients;
 mod defects;
+mod points;
 pub(super) mod sites;
 mod switches;
 
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_env::delay;
-use ottla_links::reports::{CreateLinkOptions, CreatedLink};
+use ottla_links::reports::{CreateLinkOptions, CreatedLink, SwitchReport};
 use ottla_links::{LinkDefinition, LinkError, LinkSecret, LinkSettings, Links};
 use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal};
 use ottla_service::records::{NewRecord, RecordProducer, RecordProducerOptions};
@@ -56,6 +57,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: Layout::one_node,
         run: switches::switch_with_clients,
         defect: Some((RuleDefect::Switch(SwitchDefect::ProducerIdsShared), "K4")),
+    },
+    Scenario {
+        name: "failover_at_a_point",
+        layout: Layout::one_node,
+        run: points::fail_over_at_a_point,
+        defect: Some((RuleDefect::Switch(SwitchDefect::PositionsStayBehind), "K8")),
     },
 ];
 
@@ -177,10 +184,10 @@ impl Sites<'_> {
         self.call(target[0], create)
     }
 
-    fn fail_over(&mut self, site: [usize; 2]) -> Result<(), Violation> {
+    fn fail_over(&mut self, site: [usize; 2]) -> Result<SwitchReport, Violation> {
         let failover =
             |service| async move { links(&service).fail_over(&caller(&service), LINK, &[]).await };
-        self.call(site[0], failover)?.map(drop).map_err(|error| error.to_string())
+        self.call(site[0], failover)?.map_err(|error| error.to_string())
     }
 
     /// Starts a plain and a transactional producer at each broker. They end when the flag is set.
