@@ -60,6 +60,8 @@ pub struct ClusterPoint {
     pub next_page: Option<String>,
     /// Whether the caller may not describe some of those ids.
     pub has_hidden_owners: bool,
+    /// The same for topics. Those whose names begin with `__` do not count.
+    pub has_hidden_topics: bool,
 }
 
 wire_struct!(ClusterPoint {
@@ -70,7 +72,8 @@ wire_struct!(ClusterPoint {
     owners,
     deleted_owners,
     next_page,
-    has_hidden_owners
+    has_hidden_owners,
+    has_hidden_topics
 });
 
 /// A topic in a point.

@@ -149,6 +149,8 @@ async fn the_password_of_a_source_is_in_no_output_file_or_object() -> Result<()>
     ends(&west, &format!("link verify east {admin}"), 0, "2 records equal").await?;
     let create = format!("create other {source}");
     let plan = format!("plan {source}");
+    files.ask(&east, "topic create hidden").await?;
+    ends(&west, &format!("link {plan} {admin}"), 0, "the link lacks DESCRIBE").await?;
     let switches = ["promote east --yes", "failover east --yes", "delete east --yes"];
     for line in [&create, &plan, "pause east", "resume east", "verify east"].iter().chain(&switches)
     {

@@ -45,6 +45,9 @@ async fn a_position_follows_only_with_its_topics_and_goes_with_their_moved_recor
     append(&at_east, "only-east", 10, &["busy"]).await?;
     let report = link(&west, "failover east --yes").await?["may_be_missing"].to_string();
     ensure!(report.contains("source blocked: it does not follow"), "{report}");
+    ensure!(report.contains("positions follow: partly-excluded"), "{report}");
+    let repeated = link(&west, "failover east --yes").await?["may_be_missing"].to_string();
+    ensure!(repeated.contains("records that"), "{repeated}");
     let sources = ["whole", "excluded", "partly-excluded", "blocked"];
     assert_eq!(positions(&at_west, sources).await?, [Some(1), None, Some(2), None]);
 

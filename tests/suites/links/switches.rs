@@ -221,3 +221,26 @@ async fn mistaken_commands_are_noticed_and_the_log_start_follows_on_request() ->
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn a_switched_topic_is_a_conflict_once_its_source_has_another_of_that_name() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("links-replaced")?;
+    let (east, west) = two_clusters(&scratch).await?;
+    for command in ["topic create kept", "topic create replaced"] {
+        east.ask_as_client(command).await?;
+    }
+    link(&west, &format!("create east --source {}", east.bootstrap())).await?;
+    until_copied(&west, "east").await?;
+    link(&west, "failover east --topic replaced --yes").await?;
+    for command in ["topic delete replaced --yes", "topic create replaced"] {
+        east.ask_as_client(command).await?;
+    }
+    let plan = link(&west, &format!("create east --source {}", east.bootstrap())).await?;
+    assert_eq!(plan["plan"]["topics"][1]["action"], "conflict", "{plan}");
+    let promoted = link(&west, "promote east --yes").await?["may_be_missing"].to_string();
+    ensure!(promoted.contains("topic replaced"), "{promoted}");
+    drop((east, west));
+    scratch.done();
+    Ok(())
+}

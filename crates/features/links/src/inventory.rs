@@ -74,7 +74,7 @@ impl LinkInventory {
             let name = format!("{}{}", link.settings.prefix, topic.name);
             let relation = match by_name.remove(&folded(&name)) {
                 Some(local) if local.name.as_str() != name => TopicRelation::Taken(local),
-                Some(local) => relation(link, &source_identity(&metadata.cluster, topic.id), local),
+                Some(local) => relation(link, comes_from(&local, &metadata.cluster, topic), local),
                 None => TopicName::new(&name).map_or_else(
                     |error| TopicRelation::Unnamed(error.to_string()),
                     TopicRelation::New,
@@ -82,6 +82,7 @@ impl LinkInventory {
             };
             topics.push((Arc::clone(topic), relation));
         }
+        note_replaced(&mut topics, &metadata.cluster);
         exclude_aliases(&mut topics, mirrors).await?;
         let orphans = by_name.into_values().filter(|topic| is_mirror_of(topic, &link.name));
         Ok(Self { metadata, topics, orphans: orphans.collect() })
@@ -151,7 +152,7 @@ impl CheckedLink {
     }
 }
 
-fn relation(link: &CheckedLink, identity: &str, local: Arc<TopicInfo>) -> TopicRelation {
+fn relation(link: &CheckedLink, is_its_source: bool, local: Arc<TopicInfo>) -> TopicRelation {
     let config = |name: &str| local.configs.get(name).map(String::as_str);
     if !is_mirror_of(&local, &link.name) {
         return match config(MirrorConfigs::FORMER_LINK) {
@@ -159,15 +160,31 @@ fn relation(link: &CheckedLink, identity: &str, local: Arc<TopicInfo>) -> TopicR
             _ => TopicRelation::Taken(local),
         };
     }
+    match config(MirrorConfigs::STOPPED) {
+        Some(_) => TopicRelation::Stopped(local),
+        None if is_its_source => TopicRelation::Mirrored(local),
+        None => TopicRelation::Recreated(local),
+    }
+}
+
+/// Whether a topic is or was the mirror of this topic of a cluster.
+pub fn comes_from(local: &TopicInfo, cluster: &str, source: &SourceTopic) -> bool {
     // A source gets ids with an upgrade. Until then, only the comparison of records shows a new topic.
-    let without_id =
-        identity.rsplit_once('/').map(|(cluster, _)| source_identity(cluster, Uuid::nil()));
-    match config(MirrorConfigs::SOURCE) {
-        _ if config(MirrorConfigs::STOPPED).is_some() => TopicRelation::Stopped(local),
-        Some(known) if known == identity || Some(known) == without_id.as_deref() => {
-            TopicRelation::Mirrored(local)
+    let identities = [source.id, Uuid::nil()].map(|id| source_identity(cluster, id));
+    local.configs.get(MirrorConfigs::SOURCE).is_some_and(|known| identities.contains(known))
+}
+
+/// While a link copies other topics, a switched one is in the way of a later topic of its name.
+fn note_replaced(topics: &mut [(Arc<SourceTopic>, TopicRelation)], cluster: &str) {
+    if !topics.iter().any(|(_, relation)| matches!(relation, TopicRelation::Mirrored(_))) {
+        return;
+    }
+    for (source, relation) in topics {
+        if let TopicRelation::Switched(local) = relation
+            && !comes_from(local, cluster, source)
+        {
+            *relation = TopicRelation::Taken(Arc::clone(local));
         }
-        _ => TopicRelation::Recreated(local),
     }
 }
 

@@ -37,7 +37,9 @@ impl Service {
         let Some(mut point) = repeat_call(self.random(), ask).await? else { return Ok(None) };
         let access = self.access(caller);
         let is_shown = |kind, name: &str| access.permits(AclOperation::Describe, kind, name);
-        point.topics.retain(|topic| is_shown(ResourceType::Topic, &topic.name));
+        let hidden =
+            point.topics.extract_if(.., |topic| !is_shown(ResourceType::Topic, &topic.name));
+        point.has_hidden_topics = hidden.filter(|topic| !topic.name.starts_with("__")).count() > 0;
         let topics: BTreeSet<TopicId> = point.topics.iter().map(|topic| topic.id).collect();
         point
             .aliases

@@ -60,6 +60,7 @@ fn point() -> ClusterPoint {
         deleted_owners: vec![("gone".into(), origin)],
         next_page: Some("id".into()),
         has_hidden_owners: true,
+        has_hidden_topics: false,
     }
 }
 

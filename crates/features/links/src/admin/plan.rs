@@ -14,9 +14,11 @@ use super::distance;
 use super::reversal::{self, PlannedReversal, was_taken_back, was_taken_from};
 use crate::configs::{ConfigTerms, follow_configs};
 use crate::error::{LinkError, LinkResult};
+use crate::inventory::comes_from;
 use crate::inventory::{LinkInventory, TopicRelation, conflict, is_internal, source_identity};
 use crate::limits::SAFE_SWITCHES_FROM;
 use crate::limits::TOPICS_PER_REQUEST;
+use crate::points::HIDDEN_TOPICS;
 use crate::reports::{LinkPlan, PlannedAction, PlannedTopic};
 use crate::settings::CheckedLink;
 use crate::source::{EARLIEST, LATEST, SourceCluster, SourceConfigs, SourceGroup, SourceTopic};
@@ -89,10 +91,13 @@ pub async fn make(source: &mut SourceCluster, mirrors: &MirrorService) -> LinkRe
         made.plan.not_copied.push(ONLY_AT_OTTLA.to_owned());
         // Without any values, because no command has this index.
         let known = PointVersion { applied: AppliedIndex(u64::MAX), losses: 0 };
-        let has_points = link.settings.prefix.is_empty()
-            && mirrors.has_level(SAFE_SWITCHES_FROM).await?
-            && Box::pin(source.point(known)).await?.is_some();
-        made.plan.not_copied.extend((!has_points).then(|| ONLY_IN_POINTS.to_owned()));
+        let wants_points =
+            link.settings.prefix.is_empty() && mirrors.has_level(SAFE_SWITCHES_FROM).await?;
+        let found = if wants_points { Box::pin(source.point(known)).await? } else { None };
+        made.plan.not_copied.extend(match found {
+            None => Some(ONLY_IN_POINTS.to_owned()),
+            Some(found) => found.point.has_hidden_topics.then(|| HIDDEN_TOPICS.to_owned()),
+        });
     }
     Ok(made)
 }
@@ -141,6 +146,11 @@ impl MadePlan {
                         "it has too many partitions for a reversal: delete it here",
                     ),
                 }
+            }
+            TopicRelation::Switched(local)
+                if !comes_from(local, &self.plan.source_cluster, topic) =>
+            {
+                (PlannedAction::Conflict, conflict(topic, &TopicRelation::Taken(Arc::clone(local))))
             }
             TopicRelation::Switched(_) => with(PlannedAction::Skip, "it is writable here"),
             TopicRelation::New(_) => (PlannedAction::Create, None),

@@ -107,11 +107,15 @@ fn confine(
             confined.insert(acl, true);
             continue;
         };
-        problems.push(format!(
+        let problem = format!(
             "ACL of {:.255} on {:.255}: it follows only for mirrors, because it would open this cluster's topic {opened}",
             printable(acl.principal.as_str()),
             printable(name)
-        ));
+        );
+        // Each operation has an ACL of its own.
+        if problems.last() != Some(&problem) {
+            problems.push(problem);
+        }
         let room = ACLS_MAX.saturating_sub(confined.len());
         confined.extend(covered(&mirrors, &acl.resource).take(room).map(|mirror| {
             let resource =

@@ -3,8 +3,8 @@
 //! # Documents that this cluster has already
 //!
 //! They may be those of an unrelated writer with the same name, and are then kept. They are replaced if the source has got
-//! its own from this cluster in a later switch, if all topics that they have written are the link's mirrors, or if no writer
-//! has changed them since an earlier attempt.
+//! its own from this cluster in a later switch, if all topics that they have written are the link's mirrors, or if they are
+//! from an earlier attempt after which no application has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,8 @@ use ottla_service::{
 };
 
 use super::local::{
-    LocalOwner, delete_job, delete_owner, forget_other_origins, is_continued, local_owners, sample,
+    LocalOwner, delete_job, delete_owner, forget_other_origins, is_continued, local_owners,
+    own_origin, sample,
 };
 use super::stored::in_commands;
 use crate::error::{LinkError, LinkResult};
@@ -34,6 +35,10 @@ use crate::extras::commit_documents;
 use crate::inventory::{source_cluster, source_topic};
 use crate::limits::{CALLS_AT_ONCE, PROBLEMS_MAX};
 use crate::settings::StoredLink;
+
+/// The line about a point with hidden topics.
+pub const HIDDEN_TOPICS: &str = "the topics on which the link lacks DESCRIBE at the source, and their schemas: grant it on \
+    all topics there, or name the link's topics with --topic";
 
 struct Handover<'a> {
     mirrors: &'a MirrorService,
@@ -43,6 +48,8 @@ struct Handover<'a> {
     names: BTreeMap<TopicId, &'a str>,
     /// The ids of this cluster that have written only topics that are now mirrors of the link.
     outdated: BTreeSet<&'a str>,
+    /// Whether all topics of the link are still mirrors, so that no application has moved here.
+    is_unswitched: bool,
     /// Whether the users of the source are known to be those of this cluster.
     has_same_users: bool,
 }
@@ -55,7 +62,7 @@ pub async fn hand_over(
     point: &ClusterPoint,
     link: &StoredLink,
 ) -> LinkResult<Vec<String>> {
-    let mut lines = Vec::new();
+    let mut lines = Vec::from_iter(point.has_hidden_topics.then(|| HIDDEN_TOPICS.to_owned()));
     if point.has_hidden_owners {
         lines.push(
             "the positions and pipelines on whose transactional ids the link lacks DESCRIBE at the source".to_owned(),
@@ -75,6 +82,7 @@ pub async fn hand_over(
         ids: topics.iter().filter_map(|topic| Some((source_topic(topic)?, topic.id))).collect(),
         names: topics.iter().map(|topic| (topic.id, topic.name.as_str())).collect(),
         outdated: outdated(mirrors, topics, &local).await?,
+        is_unswitched: topics.iter().all(|topic| topic.settings.is_mirrored),
         has_same_users: link.settings.acls || !mirrors.has_authorizer(),
     };
     lines.extend(Box::pin(handover.aliases(&point.aliases)).await?);
@@ -145,7 +153,7 @@ impl Handover<'_> {
         let own = own.filter(|alias| !theirs.contains(alias.name.as_str()));
         names.extend(own.map(|alias| format!("alias {}", alias.name.as_str())));
         Ok(sample(&names).map(|names| {
-            format!("deletions at the source. It lacks these positions, pipelines and aliases, which stay here: {names}")
+            format!("deletions at the source. It does not show these positions, pipelines and aliases, which stay here: {names}")
         }))
     }
 
@@ -234,7 +242,11 @@ impl Handover<'_> {
         let present = service.read_owned(caller, &owner.id, "").await?;
         let theirs = owner.outline.origin.as_ref();
         let origin = self.origin_after(theirs);
-        let is_replaced = self.outdated.contains(owner.id.as_str())
+        // An engine or a writer may have opened the documents of an interrupted switch.
+        let is_repeated = self.is_unswitched
+            && own_origin(self.mirrors, &owner.id).await?.as_ref() == Some(&origin);
+        let is_replaced = is_repeated
+            || self.outdated.contains(owner.id.as_str())
             || is_continued(self.mirrors, &owner.id, theirs).await?;
         let nonce = nonce_of(&owner.id, &origin);
         if present.version.exists() && present.version.nonce != nonce && !is_replaced {

@@ -43,9 +43,16 @@ pub(super) async fn is_continued(
 ) -> LinkResult<bool> {
     let cluster = mirrors.unrestricted().0.cluster_id().to_string();
     let Some(theirs) = theirs.filter(|origin| origin.cluster == cluster) else { return Ok(false) };
+    Ok(theirs.generation > own_origin(mirrors, id).await?.map_or(0, |own| own.generation))
+}
+
+/// The last switch that has written the documents of an id here.
+pub(super) async fn own_origin(
+    mirrors: &MirrorService,
+    id: &str,
+) -> LinkResult<Option<OwnerOrigin>> {
     let noted = read(mirrors, DocumentRange::Key(OwnerOrigin::key(id))).await?;
-    let own = noted.first().and_then(|note| OwnerOrigin::decode(&note.value));
-    Ok(theirs.generation > own.map_or(0, |own| own.generation))
+    Ok(noted.first().and_then(|note| OwnerOrigin::decode(&note.value)))
 }
 
 /// Deletes the job of a pipeline, if the id has one.

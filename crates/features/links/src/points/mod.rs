@@ -15,6 +15,6 @@ mod local;
 mod stored;
 mod withdrawal;
 
-pub use self::handover::hand_over;
+pub use self::handover::{HIDDEN_TOPICS, hand_over};
 pub use self::stored::{PointDigests, StoredPoint, forget_point, holds_of, is_point_exact};
 pub use self::withdrawal::{OldOwners, SAVED_MARK, pause_pipelines};

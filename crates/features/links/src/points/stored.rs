@@ -117,7 +117,7 @@ impl StoredPoint {
             }
         }
         let problems;
-        (point.has_hidden_owners, problems) = summary?;
+        ((point.has_hidden_owners, point.has_hidden_topics), problems) = summary?;
         Some(Self { point, is_exact, problems, incomplete })
     }
 }
@@ -162,7 +162,10 @@ impl PointDigests {
         holds: BTreeMap<Arc<str>, RecordHold>,
     ) -> Vec<Vec<DocumentWrite>> {
         let mut earlier = std::mem::take(&mut self.stored);
-        let summary = (SUMMARY.to_owned(), Some(encode_note(&(point.has_hidden_owners, problems))));
+        let summary = (
+            SUMMARY.to_owned(),
+            Some(encode_note(&((point.has_hidden_owners, point.has_hidden_topics), problems))),
+        );
         let mut changes = vec![self.changes(&mut earlier, [summary])];
         for (name, topic) in &point.aliases {
             let alias = (format!("{ALIAS}{name}"), Some(encode_note(topic)));

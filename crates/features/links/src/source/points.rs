@@ -46,14 +46,23 @@ impl SourceCluster {
             found.point.deleted_owners.clear();
             found.point.aliases.clear();
         }
+        // A link that names its topics expects no others.
+        found.point.has_hidden_topics &= link.settings.topics.is_empty();
         let excluded = found.point.topics.iter().filter(|topic| !link.topics.has(&topic.name));
         let excluded: BTreeSet<TopicId> = excluded.map(|topic| topic.id).collect();
         // The link's creator does not want the records of these topics, and so not the position of a writer of only them.
         found.point.owners.retain_mut(|owner| {
             let Some(written) = &mut owner.outline.written else { return true };
-            let had_topics = !written.topics.is_empty();
+            if !written.has_more
+                && !written.topics.is_empty()
+                && written.topics.is_subset(&excluded)
+            {
+                return false;
+            }
+            // The report of a switch names a writer with further topics.
+            written.has_more |= !written.topics.is_disjoint(&excluded);
             written.topics.retain(|topic| !excluded.contains(topic));
-            !had_topics || written.has_more || !written.topics.is_empty()
+            true
         });
         Ok(Some(found))
     }

@@ -24,6 +24,8 @@ use crate::source::{LATEST, SourceCluster, SourcePartition};
 pub enum PointStanding {
     /// The link has no point, or only some of its topics are switched.
     Missing,
+    /// An earlier command has switched the topics.
+    Earlier,
     /// The mirrors have transactions behind the point.
     Behind,
     /// The mirrors end at the point, which lacks a group, a topic or a position.
@@ -37,6 +39,11 @@ impl PointStanding {
             .to_owned();
         match self {
             Self::Missing => vec![partial, format!("if the source is Ottla: {ONLY_IN_POINTS}")],
+            Self::Earlier => vec![
+                "parts of the last transactions, and the last positions of ordered appends, steps and pipelines, unless the \
+                 earlier switch has reported otherwise"
+                    .to_owned(),
+            ],
             Self::Behind => vec![
                 partial,
                 "the last positions of ordered appends, steps and pipelines, because the link was catching up: their \

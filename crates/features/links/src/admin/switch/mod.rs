@@ -133,12 +133,12 @@ impl Links {
             Ok(mirrors.confirm().await?)
         };
         ended.await.map_err(|error| interrupted(error, &names))?;
-        let mut may_be_missing = Vec::new();
-        if !is_repeated {
-            may_be_missing =
-                losses::of_last_report(found.as_ref(), &wanted, standing, self.service.now());
-            may_be_missing.extend(unskipped.into_iter().chain(unfollowed));
-        }
+        // Also in a repetition, because the first attempt may have ended before its report.
+        let standing = if is_repeated { PointStanding::Earlier } else { standing };
+        let reported = if is_repeated { &all } else { &wanted };
+        let mut may_be_missing =
+            losses::of_last_report(found.as_ref(), reported, standing, self.service.now());
+        may_be_missing.extend(unskipped.into_iter().chain(unfollowed));
         if let Some(link) = found.filter(|_| !is_repeated).and_then(|found| self.open(&found).ok())
         {
             let mut source = SourceCluster::new(&link);
@@ -175,7 +175,8 @@ async fn hand_over_stored(
     lines.extend((!settings.prefix.is_empty()).then(|| ONLY_IN_POINTS.to_owned()));
     let is_whole = stored.problems.is_empty()
         && stored.incomplete.is_empty()
-        && !stored.point.has_hidden_owners;
+        && !stored.point.has_hidden_owners
+        && !stored.point.has_hidden_topics;
     let standing = match (stored.is_exact, is_whole) {
         (false, _) => PointStanding::Behind,
         (true, false) => PointStanding::Incomplete,

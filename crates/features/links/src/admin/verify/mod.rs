@@ -67,8 +67,10 @@ impl Links {
             match metadata.topics.get(name).filter(is_origin) {
                 Some(topic) => pairs.push(MirroredTopic { source: Arc::clone(topic), local }),
                 None if from.is_some() => {}
-                None => comparison
-                    .note(format!("topic {}: the source does not have it any more", local.name)),
+                None => comparison.note(format!(
+                    "topic {}: the source has deleted it, or has replaced it",
+                    local.name
+                )),
             }
         }
         comparison.step.next =

@@ -81,6 +81,15 @@ pub(super) fn further_defects(scenario: &str) -> &'static [(RuleDefect, &'static
     }
 }
 
+/// The way in which the worker of a link misses the end of its lease.
+#[derive(Clone, Copy)]
+enum WorkerAbsence {
+    /// It may learn of that end before its upload has ended.
+    Frozen,
+    /// It cannot reach its controller, so its commit is always late.
+    CutOff,
+}
+
 /// The committed records of a topic's first partition.
 pub(super) struct ReadLog {
     partition: PartitionId,
@@ -106,9 +115,9 @@ fn copy_through_faults(world: &mut World) -> Result<(), Violation> {
     sites.world.shared.network.cut(&sites.addresses(EAST), &sites.addresses(WEST));
     sites.pass(5_000)?;
     sites.world.shared.network.heal();
-    for _ in 0..3 {
+    for absence in [WorkerAbsence::Frozen, WorkerAbsence::CutOff, WorkerAbsence::CutOff] {
         sites.pass(8_000)?;
-        sites.replace_frozen_worker()?;
+        sites.replace_worker(absence)?;
     }
     is_stopped.store(true, Ordering::SeqCst);
     sites.promote(WEST)?;
@@ -219,8 +228,8 @@ impl Sites<'_> {
         Ok(find(self).expect("it was just found"))
     }
 
-    /// Gives the link to the other broker while its worker is frozen just after an upload, for less than a session.
-    fn replace_frozen_worker(&mut self) -> Result<(), Violation> {
+    /// Gives the link to the other broker while its worker is away during an upload, for less than a session.
+    fn replace_worker(&mut self, absence: WorkerAbsence) -> Result<(), Violation> {
         let worker = self.worker()?;
         self.servers[worker].store.forget_requests();
         // A link that has stopped uploads nothing, and fails its promotion.
@@ -228,7 +237,15 @@ impl Sites<'_> {
         self.until("time stands", |sites| {
             sites.world.now_ms >= end_ms || !sites.servers[worker].store.puts().is_empty()
         })?;
-        self.servers[worker].frozen_until_ms = self.world.now_ms + 3_000;
+        match absence {
+            WorkerAbsence::Frozen => {
+                self.servers[worker].frozen_until_ms = self.world.now_ms + 3_000
+            }
+            WorkerAbsence::CutOff => {
+                let controller = self.servers[WEST[0] - 1].address();
+                self.world.shared.network.cut(&[self.servers[worker].address()], &[controller]);
+            }
+        }
         let other = WEST[usize::from(worker == WEST[0])];
         for is_paused in [true, false] {
             let pause = |service| async move {
@@ -236,7 +253,9 @@ impl Sites<'_> {
             };
             drop(self.call(other, pause)?);
         }
-        self.pass(3_000)
+        self.pass(3_000)?;
+        self.world.shared.network.heal();
+        Ok(())
     }
 
     fn promote(&mut self, site: [usize; 2]) -> Result<(), Violation> {

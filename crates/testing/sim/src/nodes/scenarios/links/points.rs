@@ -15,8 +15,8 @@ use ottla_appends::{
 use ottla_env::delay;
 use ottla_service::Service;
 
-use super::caller;
 use super::sites::{EAST, Sites, WEST};
+use super::{WorkerAbsence, caller};
 use crate::nodes::world::World;
 use crate::protocol::checker::Violation;
 
@@ -35,7 +35,7 @@ pub(super) fn fail_over_at_a_point(world: &mut World) -> Result<(), Violation> {
     sites.servers[worker].kill(true);
     sites.start_all()?;
     pass_some(&mut sites, 6_000)?;
-    sites.replace_frozen_worker()?;
+    sites.replace_worker(WorkerAbsence::Frozen)?;
     pass_some(&mut sites, 4_000)?;
     sites.world.shared.network.cut(&sites.addresses(EAST), &sites.addresses(WEST));
     sites.pass(2_000)?;
