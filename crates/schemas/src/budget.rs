@@ -30,6 +30,11 @@ impl WorkBudget {
         Self::new(steps.saturating_add(PAYLOAD_STEPS_BASE))
     }
 
+    /// The steps that remain.
+    pub(crate) fn steps_left(&self) -> u64 {
+        self.steps_left
+    }
+
     /// Uses `steps`. A failure empties the budget.
     #[inline]
     pub fn spend(&mut self, steps: u64) -> Result<(), BudgetExceeded> {

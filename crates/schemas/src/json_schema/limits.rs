@@ -16,25 +16,44 @@ pub const OUTLINE_STEPS: u64 = 8;
 /// The significant digits of `multipleOf`. Remainders then fit 128 bits.
 pub const DIVISOR_DIGITS_MAX: usize = 37;
 
-/// The bytes of a pattern. The well-known ones for URLs and addresses have a few thousand.
-pub const PATTERN_BYTES_MAX: usize = 32 << 10;
+/// The bytes of a pattern. The well-known ones for URLs have a few thousand, and lists have more.
+pub const PATTERN_BYTES_MAX: usize = 256 << 10;
 
-/// The sizes within which a pattern is compiled, tried in order. The first that suffices is its
-/// price. A counted repetition of a Unicode class, such as `\p{L}{1,255}`, needs the last.
-pub const AUTOMATON_SIZES_BYTES: [usize; 5] = [16 << 10, 128 << 10, 1 << 20, 4 << 20, 16 << 20];
+/// The instructions of a pattern, of 12 bytes each. A repeated group counts once for each round.
+pub const PATTERN_INSTRUCTIONS_MAX: usize = 1 << 20;
 
-/// The bytes of an automaton that are compiled in one step.
-pub const AUTOMATON_BYTES_PER_STEP: usize = 8;
+/// The nesting of a pattern's parts. The parser allows 64 groups, and each has up to four parts.
+pub const PATTERN_DEPTH_MAX: usize = 320;
 
-/// The states that a search keeps for later searches, in bytes for each pattern and thread.
-pub const AUTOMATON_CACHE_BYTES: usize = 128 << 10;
+/// The nested calls of groups, such as `\g<1>`, that are written out. A deeper call fails to match.
+pub const SUBROUTINE_DEPTH_MAX: usize = 19;
 
-/// The backtracks of a pattern with a look-around or a back reference, tried in order. A search
-/// pays for each limit before it runs, and most need only the first.
-pub const BACKTRACK_LIMITS: [usize; 3] = [64, 2_048, 65_536];
+/// The steps for parsing one byte of a pattern, which allocates a node.
+pub const PATTERN_STEPS_PER_BYTE: u64 = 4;
 
-/// The transitions of an automaton in one step, when no cached state helps.
-pub const TRANSITIONS_PER_STEP: u64 = 16;
+/// The steps for one instruction. They bound the memory of all patterns of a schema.
+pub const INSTRUCTION_STEPS: u64 = 2;
+
+/// The steps for building the set of a character class.
+pub const CLASS_STEPS: u64 = 32;
+
+/// The further steps for each table of Unicode in a class. `\p{L}` has about 700 ranges.
+pub const CLASS_TABLE_STEPS: u64 = 1_000;
+
+/// The steps for folding the case of a wide class, which visits up to a million characters.
+pub const CLASS_FOLDING_STEPS: u64 = 30_000;
+
+/// The ticks of a search in one step. A tick is an instruction, or one character of a run.
+pub const TICKS_PER_STEP: u64 = 16;
+
+/// The ticks that any search may backtrack before it is simulated instead.
+pub const BACKTRACKING_TICKS_BASE: u64 = 1024;
+
+/// The further ticks for each byte of the text. Ordinary patterns need fewer.
+pub const BACKTRACKING_TICKS_PER_BYTE: u64 = 16;
+
+/// The open paths that a search remembers, of at most 32 bytes each.
+pub const SEARCH_ENTRIES_MAX: usize = 1 << 20;
 
 /// The bytes of text that are compared, counted or copied in one step.
 pub const TEXT_BYTES_PER_STEP: usize = 64;

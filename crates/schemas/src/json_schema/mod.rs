@@ -82,7 +82,7 @@ impl JsonSchema {
     /// # Errors
     /// The first `$ref` without a target, or pattern that does not compile.
     pub fn check_strictly(&self) -> Result<(), SchemaError> {
-        self.graph.first_flaw.as_ref().map_or(Ok(()), |flaw| Err(SchemaError::invalid(flaw)))
+        self.graph.first_flaw.clone().map_or(Ok(()), Err)
     }
 
     /// An estimate of the schema's memory.
@@ -133,7 +133,7 @@ impl JsonSchema {
 
     fn valid_value(&self, text: &str) -> Result<JsonValue, PayloadError> {
         let value = json::parse(text)?;
-        validate::validate(&self.graph, &value, &mut WorkBudget::for_payload(text.len()))?;
+        validate::validate(&self.graph, &value, &WorkBudget::for_payload(text.len()))?;
         Ok(value)
     }
 }

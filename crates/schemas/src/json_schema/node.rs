@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::decimal::ExactDecimal;
 use super::pattern::JsonPattern;
+use crate::SchemaError;
 
 /// The position of a node in its graph.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,8 +32,8 @@ pub struct JsonResourceId(pub usize);
 #[derive(Debug, Default)]
 pub struct JsonSchemaGraph {
     pub nodes: Vec<JsonSchemaNode>,
-    /// The message about the first `$ref` without a target, or pattern that does not compile.
-    pub first_flaw: Option<String>,
+    /// The first reason why the schema can be imported, but not newly registered.
+    pub first_flaw: Option<SchemaError>,
     pub memory_bytes: usize,
 }
 

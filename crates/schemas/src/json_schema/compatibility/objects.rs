@@ -9,6 +9,7 @@ use crate::SchemaError;
 use crate::json::excerpt;
 use crate::json_schema::limits::text_steps;
 use crate::json_schema::node::{JsonContentModel, JsonNodeId, JsonObjectRule, JsonRule};
+use crate::json_schema::pattern::PatternDialect;
 
 const MIN_PROPERTIES: JsonBound =
     JsonBound::lower("minProperties", "MIN_PROPERTIES_ADDED", "MIN_PROPERTIES_INCREASED");
@@ -130,7 +131,7 @@ impl JsonComparison<'_> {
         name: &str,
     ) -> Result<JsonContentModel, SchemaError> {
         for property in &object.pattern_properties {
-            if property.pattern.is_match(name, self.budget)? {
+            if property.pattern.is_match(name, PatternDialect::EcmaScript, self.budget)? {
                 return Ok(JsonContentModel::PartiallyOpen(property.schema));
             }
         }

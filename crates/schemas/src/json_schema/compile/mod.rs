@@ -18,7 +18,7 @@ use super::node::{
     JsonCombination, JsonCombinator, JsonConditional, JsonNodeId, JsonResourceId, JsonRule,
     JsonSchemaGraph, JsonSchemaNode, JsonUnevaluated,
 };
-use super::pattern::JsonPattern;
+use super::pattern::{JsonPattern, JsonPatternFactory};
 use crate::json::JsonValue;
 use crate::{SchemaError, WorkBudget};
 use keywords::{JsonKeywords, malformed};
@@ -46,6 +46,7 @@ struct JsonSchemaCompiler<'a> {
     nodes_by_value: BTreeMap<*const JsonValue, JsonNodeId>,
     queue: VecDeque<QueuedSubschema<'a>>,
     patterns: BTreeMap<&'a str, Arc<JsonPattern>>,
+    pattern_factory: JsonPatternFactory,
     budget: &'a mut WorkBudget,
 }
 
@@ -60,6 +61,8 @@ pub fn compile(
         nodes_by_value: BTreeMap::new(),
         queue: VecDeque::new(),
         patterns: BTreeMap::new(),
+        // Patterns have a budget of their own. If it ends, they are flawed, and the schema still parses.
+        pattern_factory: JsonPatternFactory::new(budget.clone()),
         budget,
     };
     let resource = JsonResourceId::default();
@@ -79,6 +82,7 @@ pub fn compile(
     let mut graph = compiler.graph;
     graph.nodes.shrink_to_fit();
     graph.memory_bytes += tree_bytes + size_of_val(graph.nodes.as_slice());
+    graph.memory_bytes += compiler.pattern_factory.memory_bytes();
     Ok(graph)
 }
 
@@ -224,15 +228,15 @@ impl<'a> JsonSchemaCompiler<'a> {
     }
 
     /// The compiled form of a pattern at `path`. Equal patterns share it.
-    fn pattern(&mut self, source: &'a str, path: &str) -> Result<Arc<JsonPattern>, SchemaError> {
+    fn pattern(&mut self, source: &'a str, path: &str) -> Arc<JsonPattern> {
         if let Some(pattern) = self.patterns.get(source) {
-            return Ok(Arc::clone(pattern));
+            return Arc::clone(pattern);
         }
-        let pattern = JsonPattern::new(source, self.budget).map_err(|error| error.within(path))?;
-        if let Some(reason) = pattern.flaw() {
-            self.graph.first_flaw.get_or_insert(format!("{path}: invalid pattern: {reason}"));
+        let pattern = self.pattern_factory.compile(source);
+        if let Some(flaw) = pattern.flaw() {
+            self.graph.first_flaw.get_or_insert_with(|| flaw.clone().within(path));
         }
-        self.graph.memory_bytes += pattern.memory_bytes;
-        Ok(Arc::clone(self.patterns.entry(source).or_insert(Arc::new(pattern))))
+        self.graph.memory_bytes += pattern.memory_bytes();
+        Arc::clone(self.patterns.entry(source).or_insert(Arc::new(pattern)))
     }
 }

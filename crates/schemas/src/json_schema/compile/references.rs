@@ -64,7 +64,7 @@ impl<'a> JsonSchemaCompiler<'a> {
             false => "register that schema, and pass it as a reference of this name",
         };
         let message = format!("{path}: cannot resolve {:?}: {advice}", json::excerpt(reference));
-        self.graph.first_flaw.get_or_insert_with(|| message.clone());
+        self.graph.first_flaw.get_or_insert_with(|| SchemaError::invalid(&message));
         self.graph.memory_bytes += message.len();
         JsonRule::Unresolved { target: reference.into(), message: message.into() }
     }

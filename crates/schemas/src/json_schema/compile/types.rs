@@ -115,7 +115,7 @@ impl<'a> JsonSchemaCompiler<'a> {
             Some("date-time") => Some(JsonTimeFormat::DateTime),
             _ => None,
         };
-        Ok(JsonStringRule { is_typed, length, format, pattern: pattern.transpose()? })
+        Ok(JsonStringRule { is_typed, length, format, pattern })
     }
 
     fn content_model(
@@ -194,7 +194,7 @@ impl<'a> JsonSchemaCompiler<'a> {
         }
         for (source, value) in keywords.members("patternProperties")? {
             let suffix = format!("patternProperties/{}", pointer_part(source));
-            let pattern = self.pattern(source, &keywords.path_of(&suffix))?;
+            let pattern = self.pattern(source, &keywords.path_of(&suffix));
             let schema = self.child(keywords, &suffix, value)?;
             rule.pattern_properties.push(JsonPatternProperty { pattern, schema });
         }

@@ -1,131 +1,147 @@
 //! The regular expressions of `pattern` and `patternProperties`.
 //!
-//! Most patterns run in linear time on `regex`. Only a look-around or a back reference needs the
-//! backtracking of `fancy-regex`. Neither can be interrupted, so a search pays for its worst case first.
+//! The specification has ECMAScript's syntax, and Confluent's serializers have Java's. Both are
+//! translated for the parser of `fancy-regex`, and its tree is compiled to a [`PatternProgram`].
+//!
+//! The search is Ottla's own, because no library counts its work or can be interrupted. It
+//! backtracks, which is fastest for ordinary patterns. If that takes more than linear time, it
+//! simulates all paths at once instead. Only a back reference or an atomic group rules that out.
 
-mod cost;
-mod syntax;
+mod backtracking;
+mod character_set;
+mod compiler;
+mod ecmascript;
+mod java;
+mod program;
+mod simulation;
+#[cfg(test)]
+mod tests;
 
 use super::limits::{
-    AUTOMATON_BYTES_PER_STEP, AUTOMATON_CACHE_BYTES, AUTOMATON_SIZES_BYTES, BACKTRACK_LIMITS,
-    PATTERN_BYTES_MAX, TEXT_BYTES_PER_STEP, TRANSITIONS_PER_STEP,
+    BACKTRACKING_TICKS_BASE, BACKTRACKING_TICKS_PER_BYTE, PATTERN_BYTES_MAX, TICKS_PER_STEP,
 };
 use crate::{BudgetExceeded, SchemaError, WorkBudget};
-use cost::PatternCost;
+use character_set::CharacterSets;
+use program::{PatternProgram, SearchTicks};
+
+/// The syntax and the meaning by which a pattern is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PatternDialect {
+    EcmaScript,
+    Java,
+}
 
 /// A compiled pattern. It matches anywhere in a text, unless it has anchors.
 #[derive(Debug)]
 pub struct JsonPattern {
     pub source: String,
-    pub memory_bytes: usize,
-    engine: PatternEngine,
-    cost: PatternCost,
+    /// ECMAScript's meaning, or Java's if the pattern has no other.
+    program: Result<PatternProgram, SchemaError>,
+    /// Java's meaning, if it differs.
+    java_program: Option<PatternProgram>,
 }
 
-#[derive(Debug)]
-enum PatternEngine {
-    Linear(regex::Regex),
-    /// One expression for each of the [`BACKTRACK_LIMITS`].
-    Backtracking(Vec<fancy_regex::Regex>),
-    /// The reason why the pattern does not compile.
-    Invalid(String),
+/// Compiles the patterns of one schema, which share their character sets and a budget.
+pub struct JsonPatternFactory {
+    sets: CharacterSets,
+    budget: WorkBudget,
+}
+
+impl JsonPatternFactory {
+    pub fn new(budget: WorkBudget) -> Self {
+        Self { sets: CharacterSets::default(), budget }
+    }
+
+    /// Invalid syntax or an exceeded limit is a [`flaw`](JsonPattern::flaw) of the result.
+    pub fn compile(&mut self, source: &str) -> JsonPattern {
+        let pattern = |program, java_program| JsonPattern {
+            source: source.to_owned(),
+            program,
+            java_program,
+        };
+        if source.len() > PATTERN_BYTES_MAX {
+            return pattern(Err(too_long()), None);
+        }
+        let java = java::translate(source, &mut self.budget);
+        let mut compile = |text: &str| compiler::compile(text, &mut self.sets, &mut self.budget);
+        let java_program = java.text.and_then(|text| compile(&text));
+        if java.has_exclusive_syntax && java_program.is_ok() {
+            return pattern(java_program, None);
+        }
+        let translated = ecmascript::translate(source);
+        match (translated.and_then(|text| compile(&text)), java_program) {
+            (Ok(program), java_program) => {
+                let java_program = java_program.ok().filter(|other| *other != program);
+                pattern(Ok(program), java_program)
+            }
+            (Err(_), Ok(java_program)) => pattern(Ok(java_program), None),
+            (Err(error), Err(_)) => pattern(Err(error), None),
+        }
+    }
+
+    /// The memory of the character sets.
+    pub fn memory_bytes(&self) -> usize {
+        self.sets.memory_bytes()
+    }
 }
 
 impl JsonPattern {
-    /// Compiles `source`. Invalid syntax is a [`flaw`](Self::flaw), not an error.
-    pub fn new(source: &str, budget: &mut WorkBudget) -> Result<Self, SchemaError> {
-        if source.len() > PATTERN_BYTES_MAX {
-            return Err(SchemaError::limit(format!(
-                "the pattern has more than {PATTERN_BYTES_MAX} bytes"
-            )));
-        }
-        let translated = syntax::translate(source);
-        let cost = match fancy_regex::Expr::parse_tree(&translated) {
-            Ok(tree) => PatternCost::of(&tree.expr),
-            Err(error) => return Ok(Self::invalid(source, &error.to_string())),
-        };
-        // With backtracking, each class may become an automaton of its own.
-        let automata =
-            if cost.backtracks { BACKTRACK_LIMITS.len() * cost.classes.max(1) } else { 1 };
-        for size_bytes in AUTOMATON_SIZES_BYTES {
-            let memory_bytes = size_bytes.saturating_mul(automata);
-            budget.spend((memory_bytes / AUTOMATON_BYTES_PER_STEP + source.len()) as u64)?;
-            let engine = match cost.backtracks {
-                true => backtracking_engine(&translated, size_bytes),
-                false => linear_engine(&translated, size_bytes),
-            };
-            match engine {
-                Some(PatternEngine::Invalid(reason)) => return Ok(Self::invalid(source, &reason)),
-                Some(engine) => {
-                    return Ok(Self { source: source.to_owned(), memory_bytes, engine, cost });
-                }
-                None => {}
-            }
-        }
-        Err(SchemaError::limit("the pattern is too large; use maxLength instead of a large {n,m}"))
-    }
-
-    fn invalid(source: &str, reason: &str) -> Self {
-        // The errors of `regex` quote the pattern, and have the reason in their last line.
-        let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        Self {
-            source: source.to_owned(),
-            memory_bytes: source.len(),
-            engine: PatternEngine::Invalid(crate::json::excerpt(reason)),
-            cost: PatternCost::default(),
-        }
-    }
-
     /// The reason why the pattern does not compile. Such a pattern matches nothing.
-    pub fn flaw(&self) -> Option<&str> {
-        if let PatternEngine::Invalid(reason) = &self.engine { Some(reason) } else { None }
+    pub fn flaw(&self) -> Option<&SchemaError> {
+        self.program.as_ref().err()
     }
 
-    pub fn is_match(&self, text: &str, budget: &mut WorkBudget) -> Result<bool, BudgetExceeded> {
-        let bytes = text.len() as u64;
-        let scan_steps = 1 + bytes.saturating_mul(self.cost.width) / TRANSITIONS_PER_STEP;
-        budget.spend(scan_steps)?;
-        match &self.engine {
-            PatternEngine::Invalid(_) => Ok(false),
-            PatternEngine::Linear(expression) => Ok(expression.is_match(text)),
-            PatternEngine::Backtracking(expressions) => {
-                // A repeated scan finds its states in the cache, and reads many bytes in a step.
-                let rescan_steps =
-                    1 + self.cost.rescanned_bytes(bytes) / TEXT_BYTES_PER_STEP as u64;
-                for (expression, backtracks) in expressions.iter().zip(BACKTRACK_LIMITS) {
-                    budget.spend((backtracks as u64 + bytes).saturating_mul(rescan_steps))?;
-                    if let Ok(is_match) = expression.is_match(text) {
-                        return Ok(is_match);
-                    }
-                }
-                Err(BudgetExceeded)
+    /// Whether the dialects may disagree about a text.
+    pub fn depends_on_dialect(&self) -> bool {
+        self.java_program.is_some()
+    }
+
+    /// The memory without the shared character sets.
+    pub fn memory_bytes(&self) -> usize {
+        let programs = self.program.iter().chain(&self.java_program);
+        size_of::<Self>()
+            + self.source.len()
+            + programs.map(PatternProgram::memory_bytes).sum::<usize>()
+    }
+
+    pub fn is_match(
+        &self,
+        text: &str,
+        dialect: PatternDialect,
+        budget: &mut WorkBudget,
+    ) -> Result<bool, BudgetExceeded> {
+        budget.spend(1)?;
+        let java_program = self.java_program.as_ref().filter(|_| dialect == PatternDialect::Java);
+        let Some(program) = java_program.or(self.program.as_ref().ok()) else { return Ok(false) };
+        let linear_ticks =
+            BACKTRACKING_TICKS_BASE + BACKTRACKING_TICKS_PER_BYTE * text.len() as u64;
+        let ticks_max = if program.needs_backtracking { u64::MAX } else { linear_ticks };
+        match charged(budget, ticks_max, |ticks| backtracking::is_match(program, text, ticks)) {
+            Err(BudgetExceeded) if !program.needs_backtracking => {
+                charged(budget, u64::MAX, |ticks| simulation::is_match(program, text, ticks))
             }
+            verdict => verdict,
         }
     }
 }
 
-/// `None`: the automaton needs more than `size_bytes`.
-fn linear_engine(pattern: &str, size_bytes: usize) -> Option<PatternEngine> {
-    let mut builder = regex::RegexBuilder::new(pattern);
-    match builder.size_limit(size_bytes).dfa_size_limit(AUTOMATON_CACHE_BYTES).build() {
-        Ok(expression) => Some(PatternEngine::Linear(expression)),
-        Err(regex::Error::CompiledTooBig(_)) => None,
-        Err(error) => Some(PatternEngine::Invalid(error.to_string())),
-    }
+/// Runs a search within `ticks_max` and the budget, and charges the ticks that it has used.
+fn charged(
+    budget: &mut WorkBudget,
+    ticks_max: u64,
+    search: impl FnOnce(&mut SearchTicks) -> Result<bool, BudgetExceeded>,
+) -> Result<bool, BudgetExceeded> {
+    let granted = ticks_max.min(budget.steps_left().saturating_mul(TICKS_PER_STEP));
+    let mut ticks = SearchTicks::new(granted);
+    let verdict = search(&mut ticks);
+    budget.spend((granted - ticks.steps_left()) / TICKS_PER_STEP)?;
+    verdict
 }
 
-/// `None`: an automaton needs more than `size_bytes`.
-fn backtracking_engine(pattern: &str, size_bytes: usize) -> Option<PatternEngine> {
-    let mut builder = fancy_regex::RegexBuilder::new(pattern);
-    builder.delegate_size_limit(size_bytes).delegate_dfa_size_limit(AUTOMATON_CACHE_BYTES);
-    builder.max_prog_size(PATTERN_BYTES_MAX);
-    let built = BACKTRACK_LIMITS.iter().map(|limit| builder.backtrack_limit(*limit).build());
-    match built.collect() {
-        Ok(expressions) => Some(PatternEngine::Backtracking(expressions)),
-        Err(fancy_regex::Error::CompileError(error)) => match *error {
-            fancy_regex::CompileError::InnerError(inner) if inner.size_limit().is_some() => None,
-            other => Some(PatternEngine::Invalid(other.to_string())),
-        },
-        Err(error) => Some(PatternEngine::Invalid(error.to_string())),
-    }
+fn too_long() -> SchemaError {
+    SchemaError::limit(format!("the pattern has more than {PATTERN_BYTES_MAX} bytes"))
+}
+
+fn invalid(reason: impl std::fmt::Display) -> SchemaError {
+    SchemaError::invalid(format!("invalid pattern: {}", crate::json::excerpt(&reason.to_string())))
 }

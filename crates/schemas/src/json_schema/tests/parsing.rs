@@ -78,8 +78,11 @@ fn a_ref_finds_a_reference_by_its_name_or_its_id() {
 
 #[test]
 fn an_oversized_pattern_exceeds_a_limit() {
-    for pattern in ["(.{1000}){1000}".to_owned(), "a".repeat(40_000)] {
-        let error = parse_with(&format!("{{'pattern':'{pattern}'}}"), &[]).unwrap_err();
+    for pattern in ["((ab){1000}){1000}".to_owned(), "a".repeat(300_000)] {
+        let error = parse_with(&format!("{{'pattern':'{pattern}'}}"), &[])
+            .unwrap()
+            .check_strictly()
+            .unwrap_err();
         assert!(error.is_limit() && error.to_string().starts_with("#/pattern: "), "{error}");
     }
 }

@@ -100,7 +100,7 @@ fn exponential_work_ends_with_the_budget() {
     for [text, value] in [
         [&doubling, "1"],
         [r"{'not':{'pattern':'^(a|aa)+\\1(?=b)'}}", &letters],
-        ["{'pattern':'a.{0,9000}b'}", &letters],
+        ["{'pattern':'a(.|bc){0,9000}b'}", &letters],
     ] {
         let error = validate(&schema(text), value).unwrap_err().to_string();
         assert!(error.contains("too much work"), "{error}");

@@ -1,5 +1,8 @@
 //! The validation of a value. Every visit of a node costs a step, so alternatives that multiply
 //! through references end with the budget.
+//!
+//! A value is first checked by the specification. If it does not fit, and Confluent's serializers
+//! may judge it differently, it is checked again in their way. One fit suffices.
 
 mod containers;
 mod logic;
@@ -8,6 +11,7 @@ mod scalars;
 use super::identity::identity_of;
 use super::limits::VALIDATION_DEPTH_MAX;
 use super::node::{JsonNodeId, JsonResourceId, JsonRule, JsonSchemaGraph, pointer_part};
+use super::pattern::PatternDialect;
 use crate::json::{self, JsonValue};
 use crate::{BudgetExceeded, PayloadError, WorkBudget};
 
@@ -84,15 +88,32 @@ struct JsonValidator<'a> {
     scope: Vec<JsonResourceId>,
     /// Whether a mismatch only selects among alternatives.
     is_trial: bool,
+    dialect: PatternDialect,
+    /// Whether the check has met a keyword that the dialects may judge differently.
+    is_ambiguous: bool,
 }
 
 pub fn validate(
     graph: &JsonSchemaGraph,
     value: &JsonValue,
-    budget: &mut WorkBudget,
+    budget: &WorkBudget,
 ) -> Result<(), PayloadError> {
-    let mut validator = JsonValidator { graph, budget, scope: Vec::new(), is_trial: false };
-    match validator.check_alone(JsonNodeId::ROOT, value) {
+    let mut verdict = Ok(());
+    for dialect in [PatternDialect::EcmaScript, PatternDialect::Java] {
+        let mut validator = JsonValidator {
+            graph,
+            budget: &mut budget.clone(),
+            scope: Vec::new(),
+            is_trial: false,
+            dialect,
+            is_ambiguous: false,
+        };
+        verdict = validator.check_alone(JsonNodeId::ROOT, value);
+        if !validator.is_ambiguous || !matches!(verdict, Err(JsonRejection::Mismatch(_))) {
+            break;
+        }
+    }
+    match verdict {
         Ok(()) => Ok(()),
         Err(JsonRejection::Undecided(error)) => Err(*error),
         Err(JsonRejection::Mismatch(mismatch)) => {

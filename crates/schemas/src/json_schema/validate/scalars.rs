@@ -33,10 +33,11 @@ impl JsonValidator<'_> {
         if let Some(reason) = pattern.flaw() {
             let source = excerpt(&pattern.source);
             return Err(JsonRejection::undecided(format!(
-                "the schema's pattern {source} is invalid: {reason}"
+                "the schema's pattern {source} is unusable: {reason}"
             )));
         }
-        Ok(pattern.is_match(text, self.budget)?)
+        self.is_ambiguous |= pattern.depends_on_dialect();
+        Ok(pattern.is_match(text, self.dialect, self.budget)?)
     }
 
     pub(super) fn check_string(&mut self, rule: &JsonStringRule, text: &str) -> JsonVerdict {

@@ -1,4 +1,7 @@
-//! The translation of a pattern from ECMAScript's syntax to that of `regex`.
+//! The translation of a pattern from ECMAScript's syntax to that of `fancy-regex`.
+
+use super::invalid;
+use crate::SchemaError;
 
 const DIGITS: &str = "0-9";
 const WORD_CHARACTERS: &str = "0-9A-Za-z_";
@@ -9,13 +12,23 @@ const CLASS_ESCAPES: [&str; 6] = ["\\d", "\\D", "\\w", "\\W", "\\s", "\\S"];
 /// Java's classes that are no Unicode property. Schemas from other registries have them.
 const POSIX_CLASSES: [&str; 5] = ["Alnum", "Blank", "Graph", "Print", "XDigit"];
 
-/// The same pattern for `regex`: `\d` and `\w` are ASCII, and some operators there are plain text.
-pub fn translate(pattern: &str) -> String {
+/// The quantifiers that follow another one. Each inserts a group, which moves the text after it.
+const STACKED_QUANTIFIERS_MAX: usize = 256;
+
+/// The same pattern for the parser: `\d` and `\w` are ASCII, and some operators are plain text.
+pub fn translate(pattern: &str) -> Result<String, SchemaError> {
     let mut translated = String::with_capacity(pattern.len());
+    let mut operands = QuantifierOperands::default();
     let mut is_in_class = false;
     let mut rest = pattern;
     while let Some(character) = take_character(&mut rest) {
+        if !is_in_class {
+            operands.observe(character, rest, &mut translated)?;
+        }
         match character {
+            '\\' if rest.starts_with("N{") && counts_length(&rest[2..]).is_none() => {
+                return Err(invalid(r"\N{…} is not supported; write the character or its number"));
+            }
             '\\' => translate_escape(&mut rest, is_in_class, &mut translated),
             '[' if !is_in_class && rest.starts_with("^]") => {
                 rest = &rest[2..];
@@ -30,24 +43,70 @@ pub fn translate(pattern: &str) -> String {
                 is_in_class = character == '[';
                 translated.push(character);
             }
-            '{' if !is_in_class && !begins_with_counts(rest) => translated.push_str("\\{"),
+            '{' if !is_in_class => {
+                let length = counts_length(rest);
+                let (counts, after) = rest.split_at(length.unwrap_or(0));
+                translated.extend([if length.is_some() { "{" } else { "\\{" }, counts]);
+                rest = after;
+            }
             _ => translated.push(character),
         }
     }
-    translated
+    Ok(translated)
 }
 
-fn take_character(rest: &mut &str) -> Option<char> {
+/// Finds counts that follow a quantifier, as in `a+{2}`. The parser would read them as text.
+#[derive(Default)]
+struct QuantifierOperands {
+    /// The offsets of the open groups in the translation.
+    group_starts: Vec<usize>,
+    /// The offset of the element that a quantifier would repeat.
+    operand_start: usize,
+    is_after_quantifier: bool,
+    stacked_count: usize,
+}
+
+impl QuantifierOperands {
+    /// Runs before each character outside a class. It makes a group of a repeated repetition.
+    fn observe(
+        &mut self,
+        character: char,
+        rest: &str,
+        translated: &mut String,
+    ) -> Result<(), SchemaError> {
+        let is_counts = character == '{' && counts_length(rest).is_some();
+        if is_counts && self.is_after_quantifier {
+            self.stacked_count += 1;
+            if self.stacked_count > STACKED_QUANTIFIERS_MAX {
+                return Err(invalid("too many quantifiers follow another one"));
+            }
+            translated.insert_str(self.operand_start, "(?:");
+            translated.push(')');
+        }
+        self.is_after_quantifier = is_counts || matches!(character, '*' | '+' | '?');
+        match character {
+            '(' => self.group_starts.push(translated.len()),
+            ')' => self.operand_start = self.group_starts.pop().unwrap_or(self.operand_start),
+            _ if !self.is_after_quantifier => self.operand_start = translated.len(),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+pub fn take_character(rest: &mut &str) -> Option<char> {
     let mut characters = rest.chars();
     let first = characters.next()?;
     *rest = characters.as_str();
     Some(first)
 }
 
-/// Whether the text after a brace makes it a repetition, such as `2,5}`.
-fn begins_with_counts(rest: &str) -> bool {
+/// The length of the counts after a brace, such as `2,5}`, if it begins a repetition.
+pub fn counts_length(rest: &str) -> Option<usize> {
     let after = rest.trim_start_matches(|next: char| next.is_ascii_digit() || next == ',');
-    rest.starts_with(|first: char| first.is_ascii_digit()) && after.starts_with('}')
+    let is_counts =
+        rest.starts_with(|first: char| first.is_ascii_digit()) && after.starts_with('}');
+    is_counts.then(|| rest.len() - after.len() + 1)
 }
 
 /// Translates the escape whose backslash precedes `rest`.
@@ -75,10 +134,18 @@ fn translate_escape(rest: &mut &str, is_in_class: bool, translated: &mut String)
     };
     translated.push_str(&text);
     let is_hyphen_escaped = text.ends_with('\\') && letter != '\\';
-    let has_braces =
-        matches!(text.as_str(), "\\p" | "\\P" | "\\u" | "\\x") && rest.starts_with('{');
-    if is_hyphen_escaped || has_braces {
-        translated.extend(take_character(rest));
+    let argument_length = match text.as_str() {
+        "\\p" | "\\P" | "\\u" | "\\x" if rest.starts_with('{') => {
+            rest.find('}').map_or(rest.len(), |end| end + 1)
+        }
+        "\\u" => 4,
+        "\\x" => 2,
+        "\\p" | "\\P" => 1,
+        _ => usize::from(is_hyphen_escaped),
+    };
+    if let Some((argument, after)) = rest.split_at_checked(argument_length) {
+        translated.push_str(argument);
+        *rest = after;
     }
 }
 
@@ -91,7 +158,7 @@ fn take_posix_class(rest: &mut &str) -> Option<String> {
 }
 
 /// The character of `D83D\uDE00`.
-fn take_surrogate_pair(rest: &mut &str) -> Option<char> {
+pub fn take_surrogate_pair(rest: &mut &str) -> Option<char> {
     let high = u16::from_str_radix(rest.get(..4)?, 16).ok()?;
     let low = u16::from_str_radix(rest.get(4..10)?.strip_prefix("\\u")?, 16).ok()?;
     let character = char::decode_utf16([high, low]).next()?.ok()?;
