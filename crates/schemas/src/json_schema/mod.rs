@@ -1,7 +1,7 @@
 //! JSON Schema, in the drafts 4, 6, 7, 2019-09 and 2020-12. Draft 7 is the default.
 //!
 //! A schema is compiled to a graph of nodes with one rule each (`node`). The validator and the
-//! compatibility check both walk this graph, and count their steps. `format` is an annotation.
+//! compatibility check both walk this graph, and count their steps. `format` restricts no value.
 //!
 //! A `$ref` leads into the schema itself or into its references. An unknown target, or a pattern
 //! that does not compile, is a flaw: another registry may have accepted it, so it can be imported.
@@ -10,6 +10,7 @@
 mod compatibility;
 mod compile;
 mod decimal;
+mod format;
 mod identity;
 mod limits;
 mod node;

@@ -8,6 +8,7 @@ use std::ops::Index;
 use std::sync::Arc;
 
 use super::decimal::ExactDecimal;
+use super::format::JsonFormat;
 use super::pattern::JsonPattern;
 use crate::SchemaError;
 
@@ -51,6 +52,7 @@ pub struct JsonSchemaNode {
     pub rule: JsonRule,
     pub resource: JsonResourceId,
     pub has_default: bool,
+    pub format: Option<JsonFormat>,
     /// Whether `connect.type` is `bytes`. Kafka Connect has described bytes by several JSON types.
     pub is_connect_bytes: bool,
 }

@@ -12,6 +12,7 @@ mod uri;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::format::JsonFormat;
 use super::identity::identity_of;
 use super::limits::text_steps;
 use super::node::{
@@ -144,7 +145,11 @@ impl<'a> JsonSchemaCompiler<'a> {
             }
             other => return Err(malformed(&path, "a schema (an object or a boolean)", other)),
         };
+        let is_replaced =
+            self.index.draft(resource) < JsonSchemaDraft::Draft2019 && value.get("$ref").is_some();
+        let format = value.get("format").and_then(JsonValue::as_str).filter(|_| !is_replaced);
         Ok(JsonSchemaNode {
+            format: format.map(JsonFormat::of_name),
             rule,
             resource,
             has_default: value.get("default").is_some(),

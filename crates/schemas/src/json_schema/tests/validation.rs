@@ -45,6 +45,32 @@ fn strings_follow_ecmascript() {
 }
 
 #[test]
+fn a_value_may_fit_by_either_dialect_of_a_pattern() {
+    check(
+        r"{'pattern':'^\\p{Punct}$'} | '¿' '$' | 'a'
+          {'not':{'pattern':'\\s'}} | '\u00a0' | '\t'",
+    );
+}
+
+#[test]
+fn formats_tell_alternatives_apart_and_restrict_nothing_else() {
+    check(
+        "{'type':'string','oneOf':[{'format':'ipv4'},{'format':'ipv6'},{'format':'hostname'}]} | '10.0.0.1' '::1' 'a.example' | 'a_b' '1.2.3'
+         {'oneOf':[{'format':'date'},{'format':'date-time'},{'format':'time'},{'format':'duration'}]} | '2028-02-29' '2027-01-01T10:00:00.5+01:00' '10:00:00Z' 'P1DT2H' | '2027-02-29' 'P' 1
+         {'oneOf':[{'format':'email'},{'format':'uri'},{'format':'uuid'},{'format':'json-pointer'}]} | 'a@b.example' 'urn:a' '123e4567-e89b-12d3-a456-426614174000' '/a~0' | 'a' '/~'
+         {'oneOf':[{'format':'relative-json-pointer'},{'format':'uri-reference'}]} | '1/<' '../a' | '1/a' '<'
+         {'oneOf':[{'format':'date'},{'type':'string'}]} | 'a' | '2027-01-01'
+         {'oneOf':[{'type':'integer','format':'int32'},{'type':'integer','format':'int64'}]} | 1 | 'a'
+         {'oneOf':[{'type':'null'},{'type':'string','format':'date'}]} | null 'soon' | 1
+         {'items':[{'format':'email'},{'oneOf':[{'$ref':'#/items/0'},{'format':'ipv4'}]}]} | ['a','a@b.example'] | ['a','a']
+         {D2020,'oneOf':[{'properties':{'a':{'format':'ipv4'},'b':{}}},{'properties':{'a':{'format':'ipv6'}}}],'unevaluatedProperties':false} | {'a':'1.1.1.1','b':1} | {'a':'::1','b':1}
+         {'not':{'oneOf':[{'format':'ipv4'},{'format':'ipv6'},{'const':1}]},'type':'string'} | '::1' 'a' | 1
+         {'not':{'format':'ipv4'}} | 'a' | '10.0.0.1'
+         {'if':{'format':'date'},'then':{'pattern':'^2'},'else':{'const':'never'}} | '2027-01-01' 'never' '2' | '1999-01-01' 'a'",
+    );
+}
+
+#[test]
 fn arrays_and_objects_follow_their_draft() {
     check(
         "{'items':[{'type':'null'}],'additionalItems':false} | [] [null] | [1] [null,null]

@@ -5,6 +5,7 @@ use crate::json::JsonValue;
 use crate::json_schema::node::{
     JsonCombination, JsonCombinator, JsonConditional, JsonNodeId, JsonRule, JsonUnevaluated,
 };
+use crate::json_schema::pattern::PatternDialect;
 
 impl JsonValidator<'_> {
     pub(super) fn check_combination(
@@ -13,6 +14,12 @@ impl JsonValidator<'_> {
         value: &JsonValue,
         evaluated: &mut EvaluatedMembers,
     ) -> JsonVerdict {
+        let is_exclusive = combination.combinator == JsonCombinator::One;
+        if is_exclusive && self.checks_formats {
+            return self.check_one_by_formats(combination, value, evaluated);
+        }
+        let may_check_formats = is_exclusive && self.dialect == PatternDialect::Java;
+        let evaluated_before = may_check_formats.then(|| evaluated.clone());
         let mut has_fit = false;
         for member in &combination.members {
             if combination.combinator == JsonCombinator::All {
@@ -20,6 +27,10 @@ impl JsonValidator<'_> {
             } else if self.fits(*member, value, evaluated)? {
                 match combination.combinator {
                     JsonCombinator::One if has_fit => {
+                        if let Some(evaluated_before) = evaluated_before {
+                            *evaluated = evaluated_before;
+                            return self.check_one_by_formats(combination, value, evaluated);
+                        }
                         return self
                             .mismatch(|| "the value fits several schemas of oneOf".to_owned());
                     }
@@ -64,7 +75,7 @@ impl JsonValidator<'_> {
     }
 
     pub(super) fn check_negation(&mut self, negated: JsonNodeId, value: &JsonValue) -> JsonVerdict {
-        let fits = self.fits(negated, value, &mut EvaluatedMembers::default())?;
+        let fits = self.fits_with_formats(negated, value, &mut EvaluatedMembers::default())?;
         self.require(!fits, || "the value fits the schema of `not`".to_owned())
     }
 
@@ -74,7 +85,7 @@ impl JsonValidator<'_> {
         value: &JsonValue,
         evaluated: &mut EvaluatedMembers,
     ) -> JsonVerdict {
-        let holds = self.fits(rule.condition, value, evaluated)?;
+        let holds = self.fits_with_formats(rule.condition, value, evaluated)?;
         self.check(if holds { rule.when_true } else { rule.when_false }, value, evaluated)
     }
 

@@ -5,6 +5,7 @@
 //! may judge it differently, it is checked again in their way. One fit suffices.
 
 mod containers;
+mod formats;
 mod logic;
 mod scalars;
 
@@ -55,7 +56,7 @@ impl JsonRejection {
 }
 
 /// The positions of the members of one value that a schema has evaluated.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct EvaluatedMembers {
     /// One bit for each member. It is empty if no `unevaluated` keyword asks.
     words: Vec<u64>,
@@ -91,6 +92,9 @@ struct JsonValidator<'a> {
     dialect: PatternDialect,
     /// Whether the check has met a keyword that the dialects may judge differently.
     is_ambiguous: bool,
+    checks_formats: bool,
+    /// Whether a fit has relied on a format that cannot be checked.
+    has_unknown_format: bool,
 }
 
 pub fn validate(
@@ -107,6 +111,8 @@ pub fn validate(
             is_trial: false,
             dialect,
             is_ambiguous: false,
+            checks_formats: false,
+            has_unknown_format: false,
         };
         verdict = validator.check_alone(JsonNodeId::ROOT, value);
         if !validator.is_ambiguous || !matches!(verdict, Err(JsonRejection::Mismatch(_))) {
@@ -142,6 +148,9 @@ impl JsonValidator<'_> {
             return Err(too_deep());
         }
         let node = &self.graph[id];
+        if let Some(format) = node.format {
+            self.check_format(format, value)?;
+        }
         self.scope.push(node.resource);
         let verdict = self.check_rule(&node.rule, value, evaluated);
         self.scope.pop();
@@ -226,7 +235,7 @@ impl JsonValidator<'_> {
         evaluated: &mut EvaluatedMembers,
     ) -> Result<bool, JsonRejection> {
         self.budget.spend(evaluated.words.len() as u64)?;
-        let mut tentative = EvaluatedMembers { words: evaluated.words.clone() };
+        let mut tentative = evaluated.clone();
         let was_trial = std::mem::replace(&mut self.is_trial, true);
         let verdict = self.check(id, value, &mut tentative);
         self.is_trial = was_trial;
