@@ -1,5 +1,7 @@
 //! Equality of JSON values, which ignores the order of keys and the spelling of numbers.
 
+use std::hash::{DefaultHasher, Hasher};
+
 use super::decimal::ExactDecimal;
 use super::limits::text_steps;
 use crate::json::{self, JsonValue};
@@ -10,6 +12,13 @@ pub fn identity_of(value: &JsonValue, budget: &mut WorkBudget) -> Result<String,
     let mut text = String::new();
     write_identity(value, &mut text, budget)?;
     Ok(text)
+}
+
+/// A hash of an identity. It is valid only within the process.
+pub fn fingerprint_of(identity: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(identity.as_bytes());
+    hasher.finish()
 }
 
 fn write_identity(

@@ -3,9 +3,10 @@
 //! A schema is compiled to a graph of nodes with one rule each (`node`). The validator and the
 //! compatibility check both walk this graph, and count their steps. `format` restricts no value.
 //!
-//! A `$ref` leads into the schema itself or into its references. An unknown target, or a pattern
-//! that does not compile, is a flaw: another registry may have accepted it, so it can be imported.
-//! A new registration is refused, and so is every value that reaches the flaw.
+//! A `$ref` leads into the schema itself or into its references. An unknown target, a malformed
+//! keyword or a pattern that does not compile is a flaw: another registry may hold such a schema, so
+//! it can be imported. A new registration is refused, and so is every value that reaches the flaw.
+//! Only a malformed annotation, count or divisor is ignored instead.
 
 mod compatibility;
 mod compile;
@@ -41,7 +42,7 @@ impl JsonSchema {
     /// Parses `text`. A `$ref` names one of the `references` by its name or by its `$id`.
     ///
     /// # Errors
-    /// For malformed JSON, a malformed keyword with its path, or an exceeded limit.
+    /// For malformed JSON, a root that is no schema, or an exceeded limit.
     pub fn parse(
         text: &str,
         references: &[ReferencedSchema],
@@ -81,7 +82,7 @@ impl JsonSchema {
     /// Refuses a schema with a flaw.
     ///
     /// # Errors
-    /// The first `$ref` without a target, or pattern that does not compile.
+    /// The first flaw, with its path.
     pub fn check_strictly(&self) -> Result<(), SchemaError> {
         self.graph.first_flaw.clone().map_or(Ok(()), Err)
     }

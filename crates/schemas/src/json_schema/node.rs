@@ -84,9 +84,10 @@ pub enum JsonRule {
         overrides: BTreeMap<JsonResourceId, JsonNodeId>,
     },
     Unevaluated(JsonUnevaluated),
-    /// A `$ref` without a target, and the message about it.
-    Unresolved {
-        target: Box<str>,
+    /// A `$ref` without a target, or a subschema with a malformed keyword.
+    Flawed {
+        /// The `$ref`, or a hash of the subschema. Flaws with the same origin are compatible.
+        origin: Box<str>,
         message: Box<str>,
     },
 }
@@ -258,7 +259,7 @@ impl JsonRule {
             Self::Conditional(_) => "a condition",
             Self::Reference(_) | Self::DynamicReference { .. } => "a reference",
             Self::Unevaluated(_) => "a rule for unevaluated members",
-            Self::Unresolved { .. } => "a reference without a target",
+            Self::Flawed { .. } => "an invalid subschema or a reference without a target",
         }
     }
 }

@@ -106,10 +106,10 @@ impl JsonComparison<'_> {
                     .spend(identities.iter().chain(written).map(|text| text_steps(text)).sum())?;
                 compare_values(identities, written).below(keyword)
             }
-            (JsonRule::Unresolved { target, .. }, JsonRule::Unresolved { target: written, .. })
-                if target == written =>
+            (JsonRule::Flawed { origin, .. }, JsonRule::Flawed { origin: written, .. })
+                if origin == written =>
             {
-                self.budget.spend(text_steps(target))?;
+                self.budget.spend(text_steps(origin))?;
                 JsonFindings::default()
             }
             _ if reader_node.is_connect_bytes && writer_node.is_connect_bytes => {

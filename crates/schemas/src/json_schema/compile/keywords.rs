@@ -1,5 +1,6 @@
 //! The keywords of one schema object, checked for their form.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::resources::JsonSchemaDraft;
@@ -15,6 +16,8 @@ pub struct JsonKeywords<'a> {
     pub draft: JsonSchemaDraft,
     /// The path for messages, such as `#/properties/id`.
     pub path: String,
+    /// The first malformed keyword that the rule does without.
+    pub tolerated_flaw: OnceCell<SchemaError>,
 }
 
 /// The error for a value at `path` that is not `expected`.
@@ -62,6 +65,14 @@ impl<'a> JsonKeywords<'a> {
         convert(value).map(Some).ok_or_else(|| malformed(&self.path_of(keyword), expected, value))
     }
 
+    /// The result of a getter. A malformed keyword is a flaw, and counts as absent.
+    pub fn tolerate<T>(&self, read: Result<Option<T>, SchemaError>) -> Option<T> {
+        read.unwrap_or_else(|flaw| {
+            self.tolerated_flaw.get_or_init(|| flaw);
+            None
+        })
+    }
+
     pub fn text(&self, keyword: &str) -> Result<Option<&'a str>, SchemaError> {
         self.read(keyword, "a string", JsonValue::as_str)
     }
@@ -83,11 +94,11 @@ impl<'a> JsonKeywords<'a> {
         Ok(object.into_iter().flat_map(JsonObject::iter))
     }
 
-    pub fn counts(&self, min: &str, max: &str) -> Result<JsonCountRange, SchemaError> {
+    pub fn counts(&self, min: &str, max: &str) -> JsonCountRange {
         let count = |keyword| {
             self.read(keyword, "an integer of 0 or more", |value| decimal_of(value)?.to_count())
         };
-        Ok(JsonCountRange { min: count(min)?, max: count(max)? })
+        JsonCountRange { min: self.tolerate(count(min)), max: self.tolerate(count(max)) }
     }
 }
 

@@ -9,12 +9,13 @@ mod resources;
 mod types;
 mod uri;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::format::JsonFormat;
-use super::identity::identity_of;
-use super::limits::text_steps;
+use super::identity::{fingerprint_of, identity_of};
+use super::limits::{PARSED_BYTES_PER_STEP, text_steps};
 use super::node::{
     JsonCombination, JsonCombinator, JsonConditional, JsonNodeId, JsonResourceId, JsonRule,
     JsonSchemaGraph, JsonSchemaNode, JsonUnevaluated,
@@ -27,6 +28,8 @@ use resources::{JsonResourceIndex, JsonSchemaDraft, LocatedSchema};
 
 /// The annotations whose values are strings.
 const TEXT_ANNOTATIONS: [&str; 6] = ["$schema", "$id", "$anchor", "title", "description", "format"];
+
+const EXPECTED_SCHEMA: &str = "a schema (an object or a boolean)";
 
 /// A schema that a `$ref` may name.
 pub struct ReferencedDocument<'a> {
@@ -56,6 +59,9 @@ pub fn compile(
     documents: &[ReferencedDocument<'_>],
     budget: &mut WorkBudget,
 ) -> Result<JsonSchemaGraph, SchemaError> {
+    if !matches!(root, JsonValue::Object(_) | JsonValue::Bool(_)) {
+        return Err(malformed("#", EXPECTED_SCHEMA, root));
+    }
     let mut compiler = JsonSchemaCompiler {
         index: JsonResourceIndex::new(root, documents, budget)?,
         graph: JsonSchemaGraph::default(),
@@ -141,9 +147,18 @@ impl<'a> JsonSchemaCompiler<'a> {
             JsonValue::Object(object) => {
                 self.budget.spend(32)?;
                 let draft = self.index.draft(resource);
-                self.compile_rule(&JsonKeywords { object, resource, draft, path })?
+                let tolerated_flaw = OnceCell::new();
+                let keywords = JsonKeywords { object, resource, draft, path, tolerated_flaw };
+                let compiled = self.compile_rule(&keywords);
+                if let Some(flaw) = keywords.tolerated_flaw.into_inner() {
+                    self.note_flaw(flaw, value)?;
+                }
+                match compiled {
+                    Err(flaw) if !flaw.is_limit() => self.flawed_rule(flaw, value)?,
+                    compiled => compiled?,
+                }
             }
-            other => return Err(malformed(&path, "a schema (an object or a boolean)", other)),
+            other => self.flawed_rule(malformed(&path, EXPECTED_SCHEMA, other), other)?,
         };
         let is_replaced =
             self.index.draft(resource) < JsonSchemaDraft::Draft2019 && value.get("$ref").is_some();
@@ -158,9 +173,30 @@ impl<'a> JsonSchemaCompiler<'a> {
         })
     }
 
+    /// Keeps the first flaw, and returns the identity of its subschema.
+    fn note_flaw(&mut self, flaw: SchemaError, schema: &JsonValue) -> Result<String, SchemaError> {
+        let identity = identity_of(schema, self.budget)?;
+        // The message has printed a part of the subschema, which may be nearly all of it.
+        self.budget.spend((identity.len() / PARSED_BYTES_PER_STEP) as u64)?;
+        self.graph.first_flaw.get_or_insert(flaw);
+        Ok(identity)
+    }
+
+    /// The rule of a malformed subschema, which accepts no value.
+    fn flawed_rule(
+        &mut self,
+        flaw: SchemaError,
+        schema: &JsonValue,
+    ) -> Result<JsonRule, SchemaError> {
+        let message = flaw.to_string();
+        let origin = fingerprint_of(&self.note_flaw(flaw, schema)?).to_string();
+        self.graph.memory_bytes += message.len();
+        Ok(JsonRule::Flawed { origin: origin.into(), message: message.into() })
+    }
+
     fn compile_rule(&mut self, keywords: &JsonKeywords<'a>) -> Result<JsonRule, SchemaError> {
         for annotation in TEXT_ANNOTATIONS {
-            keywords.text(annotation)?;
+            keywords.tolerate(keywords.text(annotation));
         }
         let mut rules = self.reference_rules(keywords)?;
         // Before 2019-09, a `$ref` replaces the keywords beside it.

@@ -56,7 +56,7 @@ impl<'a> JsonSchemaCompiler<'a> {
 
     fn rule_without_target(&mut self, path: &str, reference: &str) -> JsonRule {
         // A value that is itself a schema is not checked against its meta-schema.
-        if JsonSchemaDraft::of_address(reference).is_some() {
+        if is_in_meta_schema(reference) {
             return JsonRule::Anything;
         }
         let advice = match reference.starts_with('#') {
@@ -66,6 +66,13 @@ impl<'a> JsonSchemaCompiler<'a> {
         let message = format!("{path}: cannot resolve {:?}: {advice}", json::excerpt(reference));
         self.graph.first_flaw.get_or_insert_with(|| SchemaError::invalid(&message));
         self.graph.memory_bytes += message.len();
-        JsonRule::Unresolved { target: reference.into(), message: message.into() }
+        JsonRule::Flawed { origin: reference.into(), message: message.into() }
     }
+}
+
+/// Whether a `$ref` leads into the meta-schema of a draft, or into that of one of its vocabularies.
+fn is_in_meta_schema(reference: &str) -> bool {
+    let address = reference.split('#').next().unwrap_or_default();
+    let of_draft = address.split_once("/meta/").map(|(draft, _)| format!("{draft}/schema"));
+    JsonSchemaDraft::of_address(of_draft.as_deref().unwrap_or(address)).is_some()
 }

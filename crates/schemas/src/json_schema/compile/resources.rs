@@ -129,8 +129,13 @@ impl<'a> JsonResourceIndex<'a> {
             _ => [uri::resolve(&origin.address, address).as_str(), address]
                 .map(|name| self.by_address.get(name).copied()),
         };
-        let mut candidates = candidates.into_iter().flatten();
-        Ok(candidates.find_map(|resource| self.find_fragment(resource, &fragment)))
+        let candidates = candidates.into_iter().flatten();
+        // Confluent's parsers also read `#/` as the root, and a plus as a space.
+        let lenient = if fragment == "/" { String::new() } else { fragment.replace('+', " ") };
+        let find = |fragment: &str| {
+            candidates.clone().find_map(|resource| self.find_fragment(resource, fragment))
+        };
+        Ok(find(&fragment).or_else(|| find(&lenient)))
     }
 
     fn find_fragment(&self, id: JsonResourceId, fragment: &str) -> Option<LocatedSchema<'a>> {

@@ -109,8 +109,8 @@ impl<'a> JsonSchemaCompiler<'a> {
     ) -> Result<JsonStringRule, SchemaError> {
         let source = keywords.text("pattern")?;
         let pattern = source.map(|source| self.pattern(source, &keywords.path_of("pattern")));
-        let length = keywords.counts("minLength", "maxLength")?;
-        let format = match keywords.text("format")? {
+        let length = keywords.counts("minLength", "maxLength");
+        let format = match keywords.tolerate(keywords.text("format")) {
             Some("date") => Some(JsonTimeFormat::Date),
             Some("date-time") => Some(JsonTimeFormat::DateTime),
             _ => None,
@@ -143,13 +143,13 @@ impl<'a> JsonSchemaCompiler<'a> {
         let tuple_keyword = if has_prefix { "prefixItems" } else { "items" };
         let tuple = has_tuple.then(|| self.tuple(keywords, tuple_keyword)).transpose()?;
         let additional_keyword = if has_prefix { "items" } else { "additionalItems" };
-        let mut count = keywords.counts("minContains", "maxContains")?;
+        let mut count = keywords.counts("minContains", "maxContains");
         count.min.get_or_insert(1);
         let evaluates = keywords.draft >= JsonSchemaDraft::Draft2020;
         let contains = self.subschema(keywords, "contains")?;
         Ok(JsonArrayRule {
             is_typed,
-            count: keywords.counts("minItems", "maxItems")?,
+            count: keywords.counts("minItems", "maxItems"),
             is_unique: keywords.read("uniqueItems", "a boolean", JsonValue::as_bool)? == Some(true),
             items,
             tuple,
@@ -177,7 +177,7 @@ impl<'a> JsonSchemaCompiler<'a> {
     ) -> Result<JsonObjectRule, SchemaError> {
         let mut rule = JsonObjectRule {
             is_typed,
-            count: keywords.counts("minProperties", "maxProperties")?,
+            count: keywords.counts("minProperties", "maxProperties"),
             properties: BTreeMap::new(),
             pattern_properties: Vec::new(),
             additional: self.content_model(keywords, "additionalProperties")?,
@@ -231,11 +231,11 @@ fn number_rule(
     let multiple_of = keywords.read("multipleOf", &expected, |value| {
         let divisor = decimal_of(value).filter(ExactDecimal::is_positive)?;
         (divisor.digit_count() <= DIVISOR_DIGITS_MAX).then_some(divisor)
-    })?;
+    });
     let mut minimum = keywords.number("minimum")?;
     let mut maximum = keywords.number("maximum")?;
-    let exclusive_minimum = exclusive_bound(keywords, "exclusiveMinimum", &mut minimum)?;
-    let exclusive_maximum = exclusive_bound(keywords, "exclusiveMaximum", &mut maximum)?;
+    let exclusive_minimum = exclusive_bound(keywords, "exclusiveMinimum", &mut minimum);
+    let exclusive_maximum = exclusive_bound(keywords, "exclusiveMaximum", &mut maximum);
     Ok(JsonNumberRule {
         is_typed,
         kind,
@@ -243,23 +243,25 @@ fn number_rule(
         maximum,
         exclusive_minimum,
         exclusive_maximum,
-        multiple_of,
+        multiple_of: keywords.tolerate(multiple_of),
     })
 }
 
 /// In draft 4, the keyword is a boolean that turns the `inclusive` bound into an exclusive one.
+/// The form of the other drafts is a flaw, but it keeps its meaning.
 fn exclusive_bound(
     keywords: &JsonKeywords<'_>,
     keyword: &str,
     inclusive: &mut Option<ExactDecimal>,
-) -> Result<Option<ExactDecimal>, SchemaError> {
+) -> Option<ExactDecimal> {
     if keywords.draft > JsonSchemaDraft::Draft4 {
-        return keywords.read(
-            keyword,
-            "a number (a boolean needs the $schema of draft 4)",
-            decimal_of,
-        );
+        let expected = "a number (a boolean needs the $schema of draft 4)";
+        keywords.tolerate(keywords.read(keyword, expected, decimal_of));
+    } else {
+        keywords.tolerate(keywords.read(keyword, "a boolean in draft 4", JsonValue::as_bool));
     }
-    let is_exclusive = keywords.read(keyword, "a boolean in draft 4", JsonValue::as_bool)?;
-    Ok(inclusive.take_if(|_| is_exclusive == Some(true)))
+    match keywords.get(keyword)? {
+        JsonValue::Bool(true) => inclusive.take(),
+        other => decimal_of(other),
+    }
 }

@@ -1,4 +1,4 @@
-use super::{json_of, parse_with, schema, validate};
+use super::{json_of, parse_with, refusals, schema, validate};
 use crate::SchemaPayload;
 
 #[test]
@@ -34,7 +34,7 @@ fn a_malformed_keyword_is_refused_with_its_path() {
         ["{'dependencies':{'a':[1]}}", "#/dependencies/a:"],
         ["{'$ref':'#/definitions/a','definitions':{'a':{'title':1}}}", "#/definitions/a/title:"],
     ] {
-        let error = parse_with(text, &[]).unwrap_err();
+        let error = parse_with(text, &[]).and_then(|parsed| parsed.check_strictly()).unwrap_err();
         assert!(error.to_string().starts_with(start) && !error.is_limit(), "{text}: {error}");
     }
 }
@@ -45,12 +45,44 @@ fn a_flaw_can_be_imported_but_not_registered_and_accepts_no_value() {
         ["{'not':{'$ref':'file:///schemas/a.json'}}", "#/not/$ref: cannot resolve"],
         ["{'$ref':'http://127.0.0.1:1/a.json'}", "#/$ref: cannot resolve"],
         ["{'$ref':'#/definitions/absent'}", "#/$ref: cannot resolve"],
+        ["{'not':{'type':'text'}}", "#/not/type: expected null"],
+        ["{'anyOf':[3]}", "#/anyOf/0: expected a schema"],
         ["{'not':{'pattern':'(a'}}", "#/not/pattern: invalid pattern"],
     ] {
         let imported = parse_with(text, &[]).unwrap();
         let error = imported.check_strictly().unwrap_err().to_string();
         assert!(error.starts_with(start), "{text}: {error}");
         assert!(validate(&imported, "'a'").is_err(), "{text}");
+        assert_eq!(refusals(&imported, &imported), [""; 0], "{text}");
+    }
+}
+
+#[test]
+fn an_imported_schema_checks_the_values_that_its_flaw_does_not_concern() {
+    for [text, valid, invalid] in [
+        ["{'minLength':-1,'maxLength':1}", "''", "'ab'"],
+        ["{D4,'$id':1,'title':null,'type':'null'}", "null", "1"],
+        ["{'multipleOf':-2,'maximum':2}", "2", "4"],
+        ["{'minimum':1,'exclusiveMinimum':true}", "2", "1"],
+        ["{D4,'exclusiveMinimum':1}", "2", "1"],
+        ["{'properties':{'a':{'type':[]},'b':{'required':true}}}", "{'c':1}", "{'a':1}"],
+    ] {
+        let imported = parse_with(text, &[]).unwrap();
+        assert!(imported.check_strictly().is_err(), "{text}");
+        assert_eq!(validate(&imported, valid), Ok(()), "{text}");
+        assert!(validate(&imported, invalid).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn a_ref_has_the_spellings_of_confluents_parsers() {
+    for text in [
+        "{'items':{'$ref':'#/'}}",
+        "{'$ref':'#/definitions/a+b','definitions':{'a b':{}}}",
+        "{'$ref':'http://json-schema.org/draft-07/schema#/definitions/stringArray'}",
+        "{D2020,'$ref':'https://json-schema.org/draft/2020-12/meta/core'}",
+    ] {
+        assert_eq!(validate(&schema(text), "[[]]"), Ok(()), "{text}");
     }
 }
 

@@ -195,7 +195,7 @@ impl JsonValidator<'_> {
             (JsonRule::Nothing, _) => {
                 self.mismatch(|| "the schema allows no value here".to_owned())
             }
-            (JsonRule::Unresolved { message, .. }, _) => {
+            (JsonRule::Flawed { message, .. }, _) => {
                 Err(JsonRejection::undecided(format!("the schema is invalid at {message}")))
             }
             (JsonRule::Values { identities, .. }, _) => {
