@@ -20,6 +20,8 @@ mod payload;
 mod protobuf;
 mod rows;
 mod schema;
+#[cfg(test)]
+mod tests;
 mod varint;
 
 pub use budget::{BudgetExceeded, WorkBudget};

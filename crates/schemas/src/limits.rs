@@ -23,6 +23,10 @@ pub const PAYLOAD_STEPS_BASE: u64 = 100_000;
 /// The further steps for each byte of a payload. Alternatives in a schema visit a value repeatedly.
 pub const PAYLOAD_STEPS_PER_BYTE: u64 = 64;
 
+/// The further steps for each byte of a payload that is converted. The schema adds the names and
+/// defaults of absent fields, so a message of two bytes can become hundreds of values.
+pub const CONVERSION_STEPS_PER_BYTE: u64 = 256;
+
 /// The nesting of values in a binary payload. Only a recursive schema reaches it.
 pub const PAYLOAD_DEPTH_MAX: usize = 200;
 

@@ -123,7 +123,7 @@ impl AvroSchema {
         _message: Option<&str>,
     ) -> Result<EncodedPayload, PayloadError> {
         let value = json::parse(json)?;
-        let budget = WorkBudget::for_payload(json.len());
+        let budget = WorkBudget::for_conversion(json.len());
         let bytes = AvroWriter::write(&self.types, self.root, &value, budget)?;
         Ok(EncodedPayload { message_indexes: Vec::new(), bytes })
     }

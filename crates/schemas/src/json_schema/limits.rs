@@ -4,6 +4,16 @@
 /// each level of a value. This depth fits a thread's stack of 2 MiB.
 pub const VALIDATION_DEPTH_MAX: usize = 600;
 
+/// The further steps for each byte of a value and each node of its schema. A list of alternatives
+/// visits each of its nodes for a value of a few bytes.
+pub const VALIDATION_STEPS_PER_NODE: u64 = 2;
+
+/// The steps from which the verdict of a trial is worth remembering.
+pub const REMEMBERED_TRIAL_STEPS_MIN: u64 = 128;
+
+/// The verdicts that one validation remembers, of about 50 bytes each.
+pub const REMEMBERED_TRIALS_MAX: usize = 100_000;
+
 /// The pairs of subschemas that a comparison is inside at once. It fits the same stack.
 pub const COMPARISON_DEPTH_MAX: usize = 400;
 

@@ -26,7 +26,7 @@ use crate::{
     EncodedPayload, Incompatibility, PayloadError, ReferencedSchema, SchemaError, SchemaPayload,
     WorkBudget,
 };
-use limits::PARSED_BYTES_PER_STEP;
+use limits::{PARSED_BYTES_PER_STEP, VALIDATION_STEPS_PER_NODE};
 use node::JsonSchemaGraph;
 pub use rows::JsonRowPlan;
 
@@ -135,7 +135,9 @@ impl JsonSchema {
 
     fn valid_value(&self, text: &str) -> Result<JsonValue, PayloadError> {
         let value = json::parse(text)?;
-        validate::validate(&self.graph, &value, &WorkBudget::for_payload(text.len()))?;
+        let steps_per_byte = VALIDATION_STEPS_PER_NODE * self.graph.nodes.len() as u64;
+        let budget = WorkBudget::for_payload_with(text.len(), steps_per_byte);
+        validate::validate(&self.graph, &value, &budget)?;
         Ok(value)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{ReferencedDocument, uri};
 use crate::json::JsonValue;
-use crate::json_schema::limits::text_steps;
+use crate::json_schema::limits::{PARSED_BYTES_PER_STEP, text_steps};
 use crate::json_schema::node::JsonResourceId;
 use crate::{BudgetExceeded, WorkBudget};
 
@@ -120,7 +120,9 @@ impl<'a> JsonResourceIndex<'a> {
         budget: &mut WorkBudget,
     ) -> Result<Option<LocatedSchema<'a>>, BudgetExceeded> {
         let origin = self.resource(from);
-        budget.spend(reference.len() as u64 + text_steps(&origin.address))?;
+        budget.spend(
+            8 + (reference.len() / PARSED_BYTES_PER_STEP) as u64 + text_steps(&origin.address),
+        )?;
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         let fragment = uri::percent_decoded(fragment);
         // Generators put an `$id` on every subschema, and still mean the document by `#`.

@@ -120,6 +120,14 @@ fn an_oversized_pattern_exceeds_a_limit() {
 }
 
 #[test]
+fn many_patterns_with_large_counts_are_cheap() {
+    let property = |index| format!(r"'p{index}':{{'pattern':'^{index}[\\p{{L}}-]{{1,4096}}$'}}");
+    let properties: Vec<_> = (0..1_000).map(property).collect();
+    let parsed = schema(&format!("{{'properties':{{{}}}}}", properties.join(",")));
+    assert!(parsed.memory_bytes() < 2 << 20, "{}", parsed.memory_bytes());
+}
+
+#[test]
 fn encoding_validates_and_decoding_keeps_order_and_digits() {
     let parsed = schema("{'required':['b']}");
     let encoded = parsed.encode(r#"{ "b": 12345678901234567890123, "a": 1.0 }"#, None).unwrap();

@@ -151,11 +151,30 @@ fn large_values_of_plain_schemas_stay_within_the_budget() {
 }
 
 #[test]
+fn long_lists_of_alternatives_stay_within_the_budget() {
+    let members: Vec<_> = (0..500).map(|code| format!("{{'const':{code},'title':'a'}}")).collect();
+    let codes = schema(&format!("{{'items':{{'oneOf':[{}]}}}}", members.join(",")));
+    assert_eq!(validate(&codes, &format!("[{}]", ["7"; 100].join(","))), Ok(()));
+}
+
+#[test]
+fn alternatives_of_a_recursive_schema_do_not_multiply() {
+    let member =
+        |code| format!("{{'properties':{{'left':{{'$ref':'#'}},'op':{{'const':{code}}}}}}}");
+    let members: Vec<_> = (0..10).map(member).collect();
+    let tree = schema(&format!("{{'oneOf':[{}]}}", members.join(",")));
+    let with_leaf = |op| format!("{}{{'op':{op}}}{}", "{'left':".repeat(30), ",'op':9}".repeat(30));
+    assert_eq!(validate(&tree, &with_leaf(1)), Ok(()));
+    assert!(validate(&tree, &with_leaf(10)).unwrap_err().to_string().contains("fits no schema"));
+}
+
+#[test]
 fn endless_recursion_ends_within_the_stack() {
     for text in [
         "{'$ref':'#'}",
         "{'anyOf':[{'$ref':'#'}]}",
         "{'dependencies':{'a':{'$ref':'#'}}}",
+        "{'oneOf':[{'format':'date'},{'format':'time'},{'$ref':'#'}]}",
         "{D2020,'if':{'not':{'$ref':'#'}},'unevaluatedProperties':false}",
     ] {
         let error = validate(&schema(text), "{'a':1}").unwrap_err().to_string();

@@ -7,7 +7,10 @@
 mod containers;
 mod formats;
 mod logic;
+mod recursion;
 mod scalars;
+
+use std::collections::BTreeMap;
 
 use super::identity::identity_of;
 use super::limits::VALIDATION_DEPTH_MAX;
@@ -15,6 +18,7 @@ use super::node::{JsonNodeId, JsonResourceId, JsonRule, JsonSchemaGraph, pointer
 use super::pattern::PatternDialect;
 use crate::json::{self, JsonValue};
 use crate::{BudgetExceeded, PayloadError, WorkBudget};
+use recursion::{JsonTrial, JsonTrialOutcome};
 
 /// The allowed values that a message lists.
 const LISTED_VALUES_MAX: usize = 8;
@@ -95,6 +99,9 @@ struct JsonValidator<'a> {
     checks_formats: bool,
     /// Whether a fit has relied on a format that cannot be checked.
     has_unknown_format: bool,
+    trials: BTreeMap<JsonTrial, JsonTrialOutcome>,
+    /// Whether a verdict may have depended on `scope`. It is then not remembered.
+    has_dynamic_reference: bool,
 }
 
 pub fn validate(
@@ -113,6 +120,8 @@ pub fn validate(
             is_ambiguous: false,
             checks_formats: false,
             has_unknown_format: false,
+            trials: BTreeMap::new(),
+            has_dynamic_reference: false,
         };
         verdict = validator.check_alone(JsonNodeId::ROOT, value);
         if !validator.is_ambiguous || !matches!(verdict, Err(JsonRejection::Mismatch(_))) {
@@ -177,8 +186,9 @@ impl JsonValidator<'_> {
             (JsonRule::Not(negated), _) => self.check_negation(*negated, value),
             (JsonRule::Conditional(rule), _) => self.check_conditional(rule, value, evaluated),
             (JsonRule::Unevaluated(rule), _) => self.check_unevaluated(rule, value, evaluated),
-            (JsonRule::Reference(target), _) => self.check(*target, value, evaluated),
+            (JsonRule::Reference(target), _) => self.check_reference(*target, value, evaluated),
             (JsonRule::DynamicReference { fallback, overrides }, _) => {
+                self.has_dynamic_reference = true;
                 self.budget.spend(self.scope.len() as u64)?;
                 let outermost = self.scope.iter().find_map(|resource| overrides.get(resource));
                 self.check(*outermost.unwrap_or(fallback), value, evaluated)

@@ -25,7 +25,7 @@ pub(super) fn decode(
     payload: SchemaPayload<'_>,
 ) -> Result<String, PayloadError> {
     let message = message_at(types, payload.message_indexes)?;
-    let budget = &mut WorkBudget::for_payload(payload.bytes.len());
+    let budget = &mut WorkBudget::for_conversion(payload.bytes.len());
     json_of(types, message, &[payload.bytes], budget).map_err(|fault| fault.of_record(message))
 }
 
