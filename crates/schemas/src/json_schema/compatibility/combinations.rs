@@ -6,7 +6,12 @@ use super::findings::JsonFindings;
 use super::scalars::type_changed;
 use super::{JsonCompared, JsonComparison};
 use crate::SchemaError;
-use crate::json_schema::node::{JsonCombination, JsonCombinator, JsonNodeId, JsonRule};
+use crate::json_schema::node::{
+    JsonCombination, JsonCombinator, JsonNodeId, JsonRule, JsonSchemaGraph,
+};
+
+/// The members without a partner after which a matching ends. Each has tried all candidates.
+const UNMATCHED_MEMBERS_MAX: usize = 4;
 
 /// An assignment of the members of the smaller combination to distinct members of the larger one.
 struct JsonMemberMatching {
@@ -15,13 +20,43 @@ struct JsonMemberMatching {
     is_reader_smaller: bool,
     /// For each position in `larger`, its partner's position in `smaller`.
     partners: Vec<Option<usize>>,
+    /// For each position in `smaller`, the position in `larger` where its search begins.
+    first_candidates: Vec<usize>,
 }
 
 impl JsonMemberMatching {
-    fn new(reader: Vec<JsonNodeId>, writer: Vec<JsonNodeId>) -> Self {
+    /// `graphs` are those of the reader and the writer.
+    fn new(
+        reader: Vec<JsonNodeId>,
+        writer: Vec<JsonNodeId>,
+        graphs: [&JsonSchemaGraph; 2],
+    ) -> Self {
         let is_reader_smaller = reader.len() < writer.len();
         let [smaller, larger] = if is_reader_smaller { [reader, writer] } else { [writer, reader] };
-        Self { partners: vec![None; larger.len()], smaller, larger, is_reader_smaller }
+        let [smaller_graph, larger_graph] =
+            if is_reader_smaller { graphs } else { [graphs[1], graphs[0]] };
+        let positions: BTreeMap<u64, usize> =
+            larger.iter().map(|member| larger_graph[*member].fingerprint).zip(0..).collect();
+        // A member without a twin has mostly kept its place behind the previous one.
+        let mut first_candidates: Vec<usize> = Vec::new();
+        for member in &smaller {
+            let twin = positions.get(&smaller_graph[*member].fingerprint).copied();
+            let following = first_candidates.last().map_or(0, |last| (last + 1) % larger.len());
+            first_candidates.push(twin.unwrap_or(following));
+        }
+        Self {
+            partners: vec![None; larger.len()],
+            smaller,
+            larger,
+            is_reader_smaller,
+            first_candidates,
+        }
+    }
+
+    /// The positions in `larger`, the likeliest partner of `member` first.
+    fn candidates(&self, member: usize) -> impl Iterator<Item = usize> + use<> {
+        let first = self.first_candidates[member];
+        (first..self.larger.len()).chain(0..first)
     }
 
     /// The reader's node and the writer's node at two positions.
@@ -130,10 +165,12 @@ impl JsonComparison<'_> {
         if !findings.is_empty() {
             return Ok(findings);
         }
-        let mut matching = JsonMemberMatching::new(read, written);
+        let mut matching = JsonMemberMatching::new(read, written, [self.reader, self.writer]);
         let mut unmatched = Vec::new();
         for member in 0..matching.smaller.len() {
-            if !self.find_partner(&mut matching, member)? {
+            if unmatched.len() < UNMATCHED_MEMBERS_MAX
+                && !self.find_partner(&mut matching, member)?
+            {
                 unmatched.push(member);
             }
         }
@@ -155,8 +192,7 @@ impl JsonComparison<'_> {
         while let Some(origin) = pending.pop_front() {
             let member =
                 origin.and_then(|position: usize| matching.partners[position]).unwrap_or(start);
-            // Members mostly keep their order, so the search begins at the same position.
-            for candidate in (member..matching.larger.len()).chain(0..member) {
+            for candidate in matching.candidates(member) {
                 self.budget.spend(1)?;
                 let [read, written] = matching.nodes(member, candidate);
                 if reached.contains_key(&candidate) || !self.compare(read, written)?.is_empty() {
@@ -189,7 +225,7 @@ impl JsonComparison<'_> {
         let description =
             "a subschema has no compatible counterpart in the other schema".to_owned();
         let mut findings = JsonFindings::of("COMBINED_TYPE_SUBSCHEMAS_CHANGED", description);
-        for candidate in (member..matching.larger.len()).chain(0..member) {
+        for candidate in matching.candidates(member) {
             let [read, written] = matching.nodes(member, candidate);
             if matching.partners[candidate].is_none() && self.have_same_kind(read, written)? {
                 findings.append(below_member(self.compare(read, written)?, writer, written));

@@ -12,7 +12,8 @@
 //! property, the schemas of `patternProperties`, `propertyNames`, `contains`, `if` and `unevaluated…`.
 //!
 //! A pair of nodes counts as compatible while it is being compared, which ends recursion. If it then
-//! fails, the verdicts that relied on it are dropped.
+//! fails, the verdicts that relied on it are dropped. A pair at the limit of depth counts as
+//! compatible in the same way, and is compared later from an empty stack.
 
 mod arrays;
 mod combinations;
@@ -51,6 +52,8 @@ struct JsonComparison<'a> {
     states: BTreeMap<JsonNodePair, JsonPairState>,
     /// The compatible pairs, in the order of their verdicts.
     accepted: Vec<JsonNodePair>,
+    /// The pairs that were reached at the limit of depth, and still count as compatible.
+    deferred: Vec<JsonNodePair>,
     depth: usize,
     budget: &'a mut WorkBudget,
 }
@@ -66,10 +69,16 @@ pub fn incompatibilities(
         is_swapped: false,
         states: BTreeMap::new(),
         accepted: Vec::new(),
+        deferred: Vec::new(),
         depth: 0,
         budget,
     };
-    Ok(comparison.compare(JsonNodeId::ROOT, JsonNodeId::ROOT)?.into_incompatibilities())
+    loop {
+        let findings = comparison.compare(JsonNodeId::ROOT, JsonNodeId::ROOT)?;
+        if !findings.is_empty() || comparison.confirm_deferred()? {
+            return Ok(findings.into_incompatibilities());
+        }
+    }
 }
 
 /// The node behind a chain of references.
@@ -131,16 +140,35 @@ impl JsonComparison<'_> {
                 self.budget.spend(findings.steps())?;
                 Ok(Some(findings.clone()))
             }
-            None if self.depth >= COMPARISON_DEPTH_MAX => Err(SchemaError::limit(format!(
-                "the comparison leads through more than {COMPARISON_DEPTH_MAX} nested subschemas"
-            ))),
             None => {
                 // The state stays in memory, so it costs more than a visit.
                 self.budget.spend(16)?;
                 self.states.insert(pair, JsonPairState::InProgress { is_assumed: false });
-                Ok(None)
+                if self.depth < COMPARISON_DEPTH_MAX {
+                    return Ok(None);
+                }
+                self.deferred.push(pair);
+                Ok(Some(JsonFindings::default()))
             }
         }
+    }
+
+    /// Compares the deferred pairs. If one fails, only the failures so far remain known.
+    fn confirm_deferred(&mut self) -> Result<bool, SchemaError> {
+        while let Some(pair) = self.deferred.pop() {
+            self.states.remove(&pair);
+            let is_compatible = match pair.is_swapped {
+                false => self.compare(pair.reader, pair.writer)?.is_empty(),
+                true => self.is_covered_by_writer(pair.writer, pair.reader)?,
+            };
+            if !is_compatible {
+                for assumed in self.accepted.drain(..).chain(self.deferred.drain(..)) {
+                    self.states.remove(&assumed);
+                }
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn finish(

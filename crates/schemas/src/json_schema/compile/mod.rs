@@ -51,6 +51,7 @@ struct JsonSchemaCompiler<'a> {
     queue: VecDeque<QueuedSubschema<'a>>,
     patterns: BTreeMap<&'a str, Arc<JsonPattern>>,
     pattern_factory: JsonPatternFactory,
+    fingerprints: BTreeMap<JsonNodeId, u64>,
     budget: &'a mut WorkBudget,
 }
 
@@ -68,6 +69,7 @@ pub fn compile(
         nodes_by_value: BTreeMap::new(),
         queue: VecDeque::new(),
         patterns: BTreeMap::new(),
+        fingerprints: BTreeMap::new(),
         // Patterns have a budget of their own. If it ends, they are flawed, and the schema still parses.
         pattern_factory: JsonPatternFactory::new(budget.clone()),
         budget,
@@ -83,6 +85,9 @@ pub fn compile(
         let node = compiler.compile_node(queued.schema, queued.path)?;
         compiler.graph.nodes[queued.node.0] = node;
     }
+    for (member, fingerprint) in compiler.fingerprints {
+        compiler.graph.nodes[member.0].fingerprint = fingerprint;
+    }
     // The rules hold names and values of the documents, in about the same form.
     let trees = documents.iter().map(|document| &document.value).chain([root]);
     let tree_bytes: usize = trees.map(JsonValue::memory_bytes).sum();
@@ -95,7 +100,13 @@ pub fn compile(
 
 impl<'a> JsonSchemaCompiler<'a> {
     fn add_node(&mut self, rule: JsonRule, resource: JsonResourceId) -> JsonNodeId {
-        self.graph.nodes.push(JsonSchemaNode { rule, resource, ..JsonSchemaNode::default() });
+        let fingerprint = fingerprint_of(rule.kind());
+        self.graph.nodes.push(JsonSchemaNode {
+            rule,
+            resource,
+            fingerprint,
+            ..JsonSchemaNode::default()
+        });
         JsonNodeId(self.graph.nodes.len() - 1)
     }
 
@@ -164,6 +175,7 @@ impl<'a> JsonSchemaCompiler<'a> {
             self.index.draft(resource) < JsonSchemaDraft::Draft2019 && value.get("$ref").is_some();
         let format = value.get("format").and_then(JsonValue::as_str).filter(|_| !is_replaced);
         Ok(JsonSchemaNode {
+            fingerprint: 0,
             format: format.map(JsonFormat::of_name),
             rule,
             resource,
@@ -251,8 +263,16 @@ impl<'a> JsonSchemaCompiler<'a> {
             let mut by_identity = BTreeMap::new();
             let mut members = Vec::new();
             for (position, value) in values.iter().enumerate() {
-                let first = *by_identity.entry(identity_of(value, self.budget)?).or_insert(value);
-                members.push(self.child(keywords, &format!("{keyword}/{position}"), first)?);
+                let identity = identity_of(value, self.budget)?;
+                // A constant or a target identifies a member, also if its title changes.
+                let fingerprint = match value.get("const").or(value.get("$ref")) {
+                    Some(key) => fingerprint_of(&identity_of(key, self.budget)?),
+                    None => fingerprint_of(&identity),
+                };
+                let first = *by_identity.entry(identity).or_insert(value);
+                let member = self.child(keywords, &format!("{keyword}/{position}"), first)?;
+                self.fingerprints.insert(member, fingerprint);
+                members.push(member);
             }
             let combination = JsonCombination { combinator, members, is_written: true };
             rules.push(JsonRule::Combined(Box::new(combination)));

@@ -134,14 +134,29 @@ fn a_verdict_that_assumed_a_failed_pair_is_dropped() {
 }
 
 #[test]
-fn shared_definitions_are_compared_once_and_deep_ones_exceed_a_limit() {
+fn shared_definitions_are_compared_once_and_deep_ones_within_the_stack() {
     let doubling = |last| schema(&chain(60, |next| format!("{{'items':[{next},{next}]}}"), last));
     assert_eq!(refusals(&doubling("{'maximum':2}"), &doubling("{'maximum':1}")), [""; 0]);
     assert_eq!(refusals(&doubling("{'maximum':1}"), &doubling("{'maximum':2}")).len(), 100);
-    for link in ["{'anyOf':[NEXT]}", "{'additionalProperties':NEXT}", "{'items':[NEXT]}", "NEXT"] {
-        let deep = schema(&chain(1_000, |next| link.replace("NEXT", next), "false"));
-        assert!(
-            deep.incompatibilities(&deep, &mut WorkBudget::for_schema()).unwrap_err().is_limit()
-        );
+    for link in
+        ["{'anyOf':[NEXT]}", "{'additionalProperties':NEXT}", "{'items':[NEXT]}", "{'not':NEXT}"]
+    {
+        let deep = |last| schema(&chain(1_000, |next| link.replace("NEXT", next), last));
+        assert_eq!(refusals(&deep("{'maximum':2}"), &deep("{'maximum':1}")), [""; 0], "{link}");
+        assert_ne!(refusals(&deep("{'maximum':1}"), &deep("{'maximum':2}")), [""; 0], "{link}");
     }
+    let deep = schema(&chain(1_000, str::to_owned, "false"));
+    assert!(deep.incompatibilities(&deep, &mut WorkBudget::for_schema()).unwrap_err().is_limit());
+}
+
+#[test]
+fn a_long_list_of_alternatives_may_change_its_order() {
+    let list = |codes: Vec<u32>, title: &str| {
+        let member = |code| format!("{{'const':{code},'title':'{title}'}}");
+        let members: Vec<_> = codes.iter().map(member).collect();
+        schema(&format!("{{'oneOf':[{}]}}", members.join(",")))
+    };
+    let old = list((0..1_500).collect(), "old");
+    assert_eq!(refusals(&list((0..1_600).rev().collect(), "new"), &old), [""; 0]);
+    assert_ne!(refusals(&list((2_000..3_600).collect(), "new"), &old), [""; 0]);
 }
