@@ -17,6 +17,9 @@ pub const REMEMBERED_TRIALS_MAX: usize = 100_000;
 /// The pairs of subschemas that a comparison is inside at once. It fits the same stack.
 pub const COMPARISON_DEPTH_MAX: usize = 400;
 
+/// The nested subschemas of one value in which the evaluation of its members is compared.
+pub const COVERAGE_DEPTH_MAX: usize = 100;
+
 /// The references and combinations that lead to the type of one column. The rest allows any value.
 pub const OUTLINE_DEPTH_MAX: usize = 64;
 

@@ -3,6 +3,7 @@
 use super::findings::JsonFindings;
 use super::objects::JsonMemberRules;
 use super::scalars::JsonBound;
+use super::unevaluated::JsonMember;
 use super::{JsonCompared, JsonComparison};
 use crate::json_schema::node::{JsonArrayRule, JsonContentModel};
 
@@ -13,7 +14,7 @@ const MIN_CONTAINS: JsonBound =
 const MAX_CONTAINS: JsonBound =
     JsonBound::upper("maxContains", "MAX_ITEMS_ADDED", "MAX_ITEMS_DECREASED");
 
-const ITEM_RULES: JsonMemberRules = JsonMemberRules {
+pub const ITEM_RULES: JsonMemberRules = JsonMemberRules {
     member: "item",
     keyword: "additionalItems",
     closed: "ADDITIONAL_ITEMS_REMOVED",
@@ -31,6 +32,9 @@ impl JsonComparison<'_> {
         writer: &JsonArrayRule,
     ) -> JsonCompared {
         let mut findings = self.compare_optional(reader.items, writer.items)?.below("items");
+        if !findings.is_empty() && self.accepts_further_items_in_scope(reader)? {
+            findings = JsonFindings::default();
+        }
         findings.append(self.compare_tuples(reader, writer)?);
         findings.append(self.compare_contains(reader, writer)?);
         findings.append(MAX_ITEMS.compare(&reader.count.max, &writer.count.max));
@@ -55,6 +59,11 @@ impl JsonComparison<'_> {
             self.budget.spend(1)?;
             let below = match (read.get(position), written.get(position)) {
                 (Some(schema), Some(written)) => self.compare(*schema, *written)?,
+                (Some(schema), None)
+                    if self.accepts_in_scope(*schema, JsonMember::At(position))? =>
+                {
+                    continue;
+                }
                 (Some(schema), None) => {
                     self.compare_added_member(&ITEM_RULES, *schema, written_model)?
                 }
@@ -65,11 +74,11 @@ impl JsonComparison<'_> {
             };
             findings.append(below.below(format_args!("items/{position}")));
         }
-        findings.append(self.compare_content_models(
-            &ITEM_RULES,
-            reader.additional,
-            written_model,
-        )?);
+        let narrowed =
+            self.compare_content_models(&ITEM_RULES, reader.additional, written_model)?;
+        if !narrowed.is_empty() && !self.accepts_further_items_in_scope(reader)? {
+            findings.append(narrowed);
+        }
         Ok(findings)
     }
 

@@ -141,7 +141,7 @@ impl JsonComparison<'_> {
         for member in &combination.members {
             let [read, written] =
                 if is_reader_combined { [*member, writer] } else { [reader, *member] };
-            let below = self.compare(read, written)?;
+            let below = self.compare_in_place(read, written)?;
             if below.is_empty() {
                 return Ok(below);
             }
@@ -195,7 +195,9 @@ impl JsonComparison<'_> {
             for candidate in matching.candidates(member) {
                 self.budget.spend(1)?;
                 let [read, written] = matching.nodes(member, candidate);
-                if reached.contains_key(&candidate) || !self.compare(read, written)?.is_empty() {
+                if reached.contains_key(&candidate)
+                    || !self.compare_in_place(read, written)?.is_empty()
+                {
                     continue;
                 }
                 reached.insert(candidate, origin);
@@ -228,7 +230,11 @@ impl JsonComparison<'_> {
         for candidate in matching.candidates(member) {
             let [read, written] = matching.nodes(member, candidate);
             if matching.partners[candidate].is_none() && self.have_same_kind(read, written)? {
-                findings.append(below_member(self.compare(read, written)?, writer, written));
+                findings.append(below_member(
+                    self.compare_in_place(read, written)?,
+                    writer,
+                    written,
+                ));
                 break;
             }
         }

@@ -9,7 +9,8 @@
 //! * An entry of `patternProperties` is added or removed.
 //!
 //! This check also compares the keywords that Confluent's skips: `required` without a schema for the
-//! property, the schemas of `patternProperties`, `propertyNames`, `contains`, `if` and `unevaluated…`.
+//! property, the schemas of `patternProperties`, `propertyNames`, `contains` and `if`. It follows
+//! `unevaluated…` through combinations and references.
 //!
 //! A pair of nodes counts as compatible while it is being compared, which ends recursion. If it then
 //! fails, the verdicts that relied on it are dropped. A pair at the limit of depth counts as
@@ -36,6 +37,7 @@ struct JsonNodePair {
     writer: JsonNodeId,
     /// Whether the two schemas have changed roles, as they do below `not`.
     is_swapped: bool,
+    writer_scope: Option<JsonNodeId>,
 }
 
 enum JsonPairState {
@@ -49,6 +51,8 @@ struct JsonComparison<'a> {
     reader: &'a JsonSchemaGraph,
     writer: &'a JsonSchemaGraph,
     is_swapped: bool,
+    /// The writer's innermost node with an `unevaluated…` keyword that applies to the same value.
+    writer_scope: Option<JsonNodeId>,
     states: BTreeMap<JsonNodePair, JsonPairState>,
     /// The compatible pairs, in the order of their verdicts.
     accepted: Vec<JsonNodePair>,
@@ -67,6 +71,7 @@ pub fn incompatibilities(
         reader,
         writer,
         is_swapped: false,
+        writer_scope: None,
         states: BTreeMap::new(),
         accepted: Vec::new(),
         deferred: Vec::new(),
@@ -104,7 +109,16 @@ fn resolved(
 }
 
 impl JsonComparison<'_> {
+    /// Compares two nodes on their own, such as those of a property.
     fn compare(&mut self, reader: JsonNodeId, writer: JsonNodeId) -> JsonCompared {
+        let scope = self.writer_scope.take();
+        let findings = self.compare_in_place(reader, writer);
+        self.writer_scope = scope;
+        findings
+    }
+
+    /// Compares two nodes that apply to the same value as the enclosing pair.
+    fn compare_in_place(&mut self, reader: JsonNodeId, writer: JsonNodeId) -> JsonCompared {
         let pair = self.pair_of(reader, writer)?;
         if let Some(findings) = self.begin(pair)? {
             return Ok(findings);
@@ -126,6 +140,7 @@ impl JsonComparison<'_> {
             reader: resolved(self.reader, reader, self.budget)?,
             writer: resolved(self.writer, writer, self.budget)?,
             is_swapped: self.is_swapped,
+            writer_scope: self.writer_scope,
         })
     }
 
@@ -157,10 +172,15 @@ impl JsonComparison<'_> {
     fn confirm_deferred(&mut self) -> Result<bool, SchemaError> {
         while let Some(pair) = self.deferred.pop() {
             self.states.remove(&pair);
-            let is_compatible = match pair.is_swapped {
-                false => self.compare(pair.reader, pair.writer)?.is_empty(),
-                true => self.is_covered_by_writer(pair.writer, pair.reader)?,
-            };
+            if pair.is_swapped {
+                self.swap_roles();
+            }
+            self.writer_scope = pair.writer_scope;
+            let is_compatible = self.compare_in_place(pair.reader, pair.writer)?.is_empty();
+            self.writer_scope = None;
+            if pair.is_swapped {
+                self.swap_roles();
+            }
             if !is_compatible {
                 for assumed in self.accepted.drain(..).chain(self.deferred.drain(..)) {
                     self.states.remove(&assumed);
@@ -271,8 +291,8 @@ impl JsonComparison<'_> {
             let description = "the reader and the writer have different conditions".to_owned();
             return Ok(JsonFindings::of("TYPE_CHANGED", description).below("if"));
         }
-        let mut findings = self.compare(reader.when_true, writer.when_true)?.below("then");
-        findings.append(self.compare(reader.when_false, writer.when_false)?.below("else"));
+        let mut findings = self.compare_in_place(reader.when_true, writer.when_true)?.below("then");
+        findings.append(self.compare_in_place(reader.when_false, writer.when_false)?.below("else"));
         Ok(findings)
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::findings::JsonFindings;
 use super::scalars::JsonBound;
+use super::unevaluated::JsonMember;
 use super::{JsonCompared, JsonComparison};
 use crate::SchemaError;
 use crate::json::excerpt;
@@ -28,7 +29,7 @@ pub struct JsonMemberRules {
     pub removed_uncovered: &'static str,
 }
 
-const PROPERTY_RULES: JsonMemberRules = JsonMemberRules {
+pub const PROPERTY_RULES: JsonMemberRules = JsonMemberRules {
     member: "property",
     keyword: "additionalProperties",
     closed: "ADDITIONAL_PROPERTIES_REMOVED",
@@ -65,6 +66,9 @@ impl JsonComparison<'_> {
         name: &str,
         writer: &JsonObjectRule,
     ) -> JsonCompared {
+        if self.accepts_in_scope(schema, JsonMember::Named(name))? {
+            return Ok(JsonFindings::default());
+        }
         let model = self.content_model_of(writer, name)?;
         self.compare_added_member(&PROPERTY_RULES, schema, model)
     }
@@ -96,13 +100,19 @@ impl JsonComparison<'_> {
                 findings.append(
                     self.compare(property.schema, *written)?.below_key("patternProperties", source),
                 );
+            } else if self.refuses_matching_in_scope(property)? {
+                let description =
+                    "the writer allows values for these properties that the reader refuses";
+                let added =
+                    JsonFindings::of(PROPERTY_RULES.added_uncovered, description.to_owned());
+                findings.append(added.below_key("patternProperties", source));
             }
         }
-        findings.append(self.compare_content_models(
-            &PROPERTY_RULES,
-            reader.additional,
-            writer.additional,
-        )?);
+        let narrowed =
+            self.compare_content_models(&PROPERTY_RULES, reader.additional, writer.additional)?;
+        if !narrowed.is_empty() && !self.accepts_additional_in_scope(reader)? {
+            findings.append(narrowed);
+        }
         findings.append(self.compare_property_names(reader.names, writer.names)?);
         findings.append(MAX_PROPERTIES.compare(&reader.count.max, &writer.count.max));
         findings.append(MIN_PROPERTIES.compare(&reader.count.min, &writer.count.min));
@@ -284,7 +294,7 @@ impl JsonComparison<'_> {
         for (trigger, schema) in &reader.dependent_schemas {
             self.budget.spend(text_steps(trigger))?;
             let below = match writer.dependent_schemas.get(trigger) {
-                Some(written) => self.compare(*schema, *written)?,
+                Some(written) => self.compare_in_place(*schema, *written)?,
                 None => JsonFindings::of(
                     "DEPENDENCY_SCHEMA_ADDED",
                     "the reader has a further schema for objects with this property".to_owned(),

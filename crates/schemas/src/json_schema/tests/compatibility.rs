@@ -107,6 +107,53 @@ fn further_keywords_may_only_widen() {
     );
 }
 
+/// Each line has the writer, the reader and the refusals. `UP` and `UI` are the two keywords.
+fn check_unevaluated(table: &str) {
+    let table = table.replace("UP", "D2020,'unevaluatedProperties'");
+    let table = table.replace("UI", "D2020,'unevaluatedItems'");
+    check_changes(&table.replace("TEXT", "{'type':'string'}").replace("NULL", "{'type':'null'}"));
+}
+
+#[test]
+fn unevaluated_properties_close_an_object_across_its_subschemas() {
+    check_unevaluated(
+        "{UP:false,'properties':{'a':TEXT}} | {UP:false,'properties':{'a':TEXT,'b':NULL}} | none
+         {UP:false,'type':['object','null']} | {UP:false,'type':['object','null'],'properties':{'b':NULL}} | none
+         {UP:false} | {UP:false,'properties':{'b':NULL}} | none
+         {UP:false,'allOf':[{'properties':{'a':TEXT}}]} | {UP:false,'allOf':[{'properties':{'a':TEXT,'b':NULL}}]} | none
+         {UP:false,'allOf':[{'properties':{'a':TEXT}}]} | {UP:false,'allOf':[{'properties':{'a':TEXT}},{'properties':{'b':NULL}}]} | none
+         {UP:false,'allOf':[{'properties':{'a':TEXT}}],'properties':{'b':NULL}} | {UP:false,'properties':{'a':TEXT,'b':NULL}} | none
+         {UP:false,'oneOf':[{'required':['a'],'properties':{'a':TEXT}},NULL]} | {UP:false,'oneOf':[{'required':['a'],'properties':{'a':TEXT,'b':NULL}},NULL]} | none
+         {UP:false,'if':{'required':['a']},'then':{'properties':{'a':TEXT}}} | {UP:false,'if':{'required':['a']},'then':{'properties':{'a':TEXT,'b':NULL}}} | none
+         {UP:false,'properties':{'a':TEXT}} | {'additionalProperties':false,'properties':{'a':TEXT,'b':NULL}} | none
+         {'additionalProperties':false,'properties':{'a':TEXT}} | {UP:false,'properties':{'a':TEXT,'b':NULL}} | none
+         {UP:TEXT,'properties':{'a':TEXT}} | {UP:TEXT,'properties':{'b':TEXT}} | none
+         {'type':'object'} | {UP:true,'type':'object'} | none
+         {UP:TEXT,'type':'object'} | {UP:TEXT,'properties':{'b':NULL}} | PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL #/properties/b
+         {UP:TEXT,'type':'object'} | {UP:TEXT,'patternProperties':{'b':NULL}} | PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL #/patternProperties/b
+         {UP:false,'properties':{'a':{'type':'object'}}} | {UP:false,'properties':{'a':{'properties':{'b':NULL}}}} | PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL #/properties/a/properties/b
+         {UP:false,'additionalProperties':true} | {UP:false,'type':'object'} | TYPE_CHANGED #/unevaluatedProperties
+         {UP:false,'patternProperties':{'a':TEXT}} | {UP:false,'properties':{}} | PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL #/patternProperties/a
+         {UP:false,'anyOf':[{'properties':{'a':TEXT}},{'required':['b'],'properties':{'a':TEXT,'b':TEXT}}]} | {UP:false,'anyOf':[{'properties':{}},{'required':['b'],'properties':{'a':TEXT,'b':TEXT}}]} | PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL #/properties/a",
+    );
+}
+
+#[test]
+fn unevaluated_items_close_a_tuple_across_its_subschemas() {
+    check_unevaluated(
+        "{UI:false,'prefixItems':[TEXT]} | {UI:false,'prefixItems':[TEXT,NULL]} | none
+         {UI:false,'allOf':[{'prefixItems':[TEXT]}]} | {UI:false,'allOf':[{'prefixItems':[TEXT,NULL]}]} | none
+         {UI:TEXT,'prefixItems':[NULL,TEXT]} | {UI:TEXT,'prefixItems':[NULL]} | none
+         {UI:TEXT,'prefixItems':[NULL]} | {D2020,'prefixItems':[NULL],'items':TEXT} | none
+         {D2020,'prefixItems':[NULL],'items':TEXT} | {UI:TEXT,'prefixItems':[NULL]} | none
+         {UI:TEXT,'prefixItems':[TEXT,NULL]} | {UI:TEXT,'prefixItems':[TEXT]} | ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL #/items/1
+         {UI:false,'prefixItems':[TEXT,NULL]} | {UI:false,'prefixItems':[TEXT]} | ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL #/items/1
+         {UI:TEXT,'prefixItems':[TEXT]} | {UI:TEXT,'prefixItems':[TEXT,NULL]} | ITEM_ADDED_TO_OPEN_CONTENT_MODEL #/items/1
+         {UI:false,'items':TEXT} | {UI:false,'type':'array'} | TYPE_CHANGED #/unevaluatedItems
+         {UI:false,'contains':TEXT} | {UI:false,'type':'array'} | ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL #/contains",
+    );
+}
+
 #[test]
 fn references_are_compared_by_their_content() {
     let order = |price: &str| {

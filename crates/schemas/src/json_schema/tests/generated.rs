@@ -87,6 +87,58 @@ impl Choices {
         format!("{{{}}}", keywords.join(","))
     }
 
+    /// A schema with an `unevaluated` keyword. `&` is a subschema for the same value.
+    fn closed_schema(&mut self, place: &str, is_array: bool) -> String {
+        let member = ["true", "false", "{'type':'integer'}", "{'type':'number'}", "{'const':'a'}"];
+        let own: &[&str] = match is_array {
+            true => &[
+                "'prefixItems':[@]",
+                "'prefixItems':[@,@]",
+                "'items':@",
+                "'contains':@",
+                "'minItems':1",
+                "'prefixItems':[@],'items':@",
+            ],
+            false => &[
+                "'properties':{'a':@}",
+                "'properties':{'a':@,'b':@}",
+                "'properties':{'c':@}",
+                "'required':['a']",
+                "'properties':{'b':@},'additionalProperties':@",
+            ],
+        };
+        let logic = [
+            "",
+            "",
+            "'allOf':[&]",
+            "'allOf':[&,&]",
+            "'anyOf':[&,&]",
+            "'if':&,'then':&,'else':&",
+            "'dependentSchemas':{'a':&}",
+        ];
+        let keyword = if is_array { "'unevaluatedItems':@" } else { "'unevaluatedProperties':@" };
+        let is_root = !place.contains('/');
+        let slots = [
+            own,
+            if place.matches('/').count() < 2 { &logic } else { &logic[..1] },
+            &[keyword, if is_root { keyword } else { "" }, "", if is_root { keyword } else { "" }],
+        ];
+        let mut text = format!("{{D2020,'type':'{}'", if is_array { "array" } else { "object" });
+        for (slot, templates) in slots.iter().enumerate() {
+            let template = self.pick(&format!("{place}.{slot}"), templates);
+            text.push_str(if template.is_empty() { "" } else { "," });
+            for (position, character) in template.char_indices() {
+                let inner = format!("{place}.{slot}/{position}");
+                match character {
+                    '@' => text.push_str(self.pick(&inner, &member)),
+                    '&' => text.push_str(&self.closed_schema(&inner, is_array)),
+                    _ => text.push(character),
+                }
+            }
+        }
+        text + "}"
+    }
+
     fn value(&mut self, place: &str) -> String {
         let all = [
             "null",
@@ -112,17 +164,46 @@ impl Choices {
 #[test]
 fn data_of_an_accepted_change_really_reads() {
     let values: Vec<String> = (0..150).map(|seed| Choices::new(seed, None).value("")).collect();
+    check_accepted_changes(&values, 400, |choices| choices.schema(""));
+}
+
+#[test]
+fn data_of_an_accepted_change_beside_unevaluated_members_really_reads() {
+    let members = ["1", "1.5", "'a'"];
+    let mut values = vec!["[]".to_owned(), "{}".to_owned()];
+    for first in members {
+        values.extend(
+            ["[X]", "{'a':X}", "{'b':X}", "{'c':X}", "{'d':X}"]
+                .map(|text| text.replace('X', first)),
+        );
+        for second in members {
+            let pairs =
+                ["[X,Y]", "[X,Y,Y]", "[X,X,Y]", "{'a':X,'b':Y}", "{'a':X,'c':Y}", "{'a':X,'d':Y}"];
+            values.extend(pairs.map(|text| text.replace('X', first).replace('Y', second)));
+        }
+    }
+    check_accepted_changes(&values, 360, |choices| {
+        choices.closed_schema("", choices.seed % 2 == 0)
+    });
+}
+
+/// Changes one choice of each generated schema at a time, and reads the values where that is accepted.
+fn check_accepted_changes(
+    values: &[String],
+    seeds: u64,
+    generate: impl Fn(&mut Choices) -> String,
+) {
     let mut accepted = 0;
     let mut refused = 0;
     let mut read = 0;
-    for seed in 0..400 {
+    for seed in 0..seeds {
         let mut choices = Choices::new(seed, None);
-        let writer = schema(&choices.schema(""));
+        let writer = schema(&generate(&mut choices));
         assert_eq!(refusals(&writer, &writer), [""; 0], "{}", writer.text());
         let written: Vec<_> =
             values.iter().filter(|value| validate(&writer, value).is_ok()).collect();
         for draw in 1..=choices.draws {
-            let reader = schema(&Choices::new(seed, Some(draw)).schema(""));
+            let reader = schema(&generate(&mut Choices::new(seed, Some(draw))));
             if reader.text() == writer.text() {
                 continue;
             }
