@@ -27,7 +27,7 @@ pub fn translate(pattern: &str) -> Result<String, SchemaError> {
         }
         match character {
             '\\' if rest.starts_with("N{") && counts_length(&rest[2..]).is_none() => {
-                return Err(invalid(r"\N{…} is not supported; write the character or its number"));
+                return Err(invalid("ECMAScript has no names of characters"));
             }
             '\\' => translate_escape(&mut rest, is_in_class, &mut translated),
             '[' if !is_in_class && rest.starts_with("^]") => {
@@ -123,6 +123,7 @@ fn translate_escape(rest: &mut &str, is_in_class: bool, translated: &mut String)
         's' | 'S' if is_in_class && rest.starts_with('-') => format!("\\{letter}\\"),
         'b' if is_in_class => "\\x08".to_owned(),
         'p' => take_posix_class(rest).unwrap_or("\\p".to_owned()),
+        'Z' if !is_in_class => r"(?>(?=\n*\z))".to_owned(),
         '0' => "\\x00".to_owned(),
         'c' if rest.starts_with(|next: char| next.is_ascii_alphabetic()) => {
             format!("\\x{:02x}", take_character(rest).map_or(0, u32::from) % 32)

@@ -63,19 +63,20 @@ impl JsonPatternFactory {
             return pattern(Err(too_long()), None);
         }
         let java = java::translate(source, &mut self.budget);
+        let translated = ecmascript::translate(source);
+        let is_same_text = java.text.is_ok() && java.text == translated;
         let mut compile = |text: &str| compiler::compile(text, &mut self.sets, &mut self.budget);
         let java_program = java.text.and_then(|text| compile(&text));
-        if java.has_exclusive_syntax && java_program.is_ok() {
+        if is_same_text || (java.has_exclusive_syntax && java_program.is_ok()) {
             return pattern(java_program, None);
         }
-        let translated = ecmascript::translate(source);
         match (translated.and_then(|text| compile(&text)), java_program) {
             (Ok(program), java_program) => {
                 let java_program = java_program.ok().filter(|other| *other != program);
                 pattern(Ok(program), java_program)
             }
             (Err(_), Ok(java_program)) => pattern(Ok(java_program), None),
-            (Err(error), Err(_)) => pattern(Err(error), None),
+            (Err(_), Err(error)) => pattern(Err(error), None),
         }
     }
 

@@ -92,6 +92,7 @@ fn the_patterns_of_earlier_releases_keep_their_meaning() {
             [r"^(?P<x>a)(?P=x)\Kb$", "aab", "ab"],
             [r"^(a)?(?(1)b|c)$", "ab", "ac"],
             [r"^(\(\g<1>*\))$", "(()())", "(()"],
+            [r"^[^](?<=a)\Z", "a\n\n", "ab"],
             [r"^<(?~ab)>$", "<ba>", "<ab>"],
         ],
     );

@@ -35,9 +35,14 @@ impl JavaTranslator<'_> {
     pub(super) fn escape_outside_class(&mut self) -> Translated {
         let whole = self.rest;
         let text = match take_character(&mut self.rest) {
-            Some(letter @ ('A' | 'z' | 'G' | 'R')) => format!(r"\{letter}"),
-            Some('Z') => END_OF_LAST_LINE.to_owned(),
+            Some('G') => r"\A".to_owned(),
+            Some(letter @ ('A' | 'z' | 'R')) => format!(r"\{letter}"),
+            Some('Z') => {
+                self.has_exclusive_syntax = true;
+                END_OF_LAST_LINE.to_owned()
+            }
             Some('X') => GRAPHEME_CLUSTER.to_owned(),
+            Some('N') => return Err(invalid(r"\N{…} is not supported; write the character")),
             Some('b') if self.rest.starts_with("{g}") => {
                 return Err(invalid(r"\b{g} is not supported"));
             }
