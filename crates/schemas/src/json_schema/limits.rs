@@ -20,6 +20,9 @@ pub const COMPARISON_DEPTH_MAX: usize = 400;
 /// The nested subschemas of one value in which the evaluation of its members is compared.
 pub const COVERAGE_DEPTH_MAX: usize = 100;
 
+/// The nodes of a list that are looked at in one step.
+pub const SCANNED_NODES_PER_STEP: u64 = 8;
+
 /// The references and combinations that lead to the type of one column. The rest allows any value.
 pub const OUTLINE_DEPTH_MAX: usize = 64;
 

@@ -52,7 +52,7 @@ pub struct JsonSchemaNode {
     pub rule: JsonRule,
     pub resource: JsonResourceId,
     pub has_default: bool,
-    /// For a member of a combination: a hash that its counterpart in another version likely shares.
+    /// For a member of a combination or a condition: a hash that its counterpart likely shares.
     pub fingerprint: u64,
     pub format: Option<JsonFormat>,
     /// Whether `connect.type` is `bytes`. Kafka Connect has described bytes by several JSON types.

@@ -278,7 +278,9 @@ impl<'a> JsonSchemaCompiler<'a> {
             rules.push(JsonRule::Combined(Box::new(combination)));
         }
         rules.extend(self.subschema(keywords, "not")?.map(JsonRule::Not));
-        if let Some(condition) = self.subschema(keywords, "if")? {
+        if let Some(value) = keywords.get("if") {
+            let condition = self.child(keywords, "if", value)?;
+            self.fingerprints.insert(condition, fingerprint_of(&identity_of(value, self.budget)?));
             rules.push(JsonRule::Conditional(JsonConditional {
                 condition,
                 when_true: self.subschema(keywords, "then")?.unwrap_or(JsonNodeId::ANYTHING),

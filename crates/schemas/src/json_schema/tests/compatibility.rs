@@ -155,6 +155,20 @@ fn unevaluated_items_close_a_tuple_across_its_subschemas() {
 }
 
 #[test]
+fn a_closed_object_with_many_conditions_may_grow() {
+    let closed = |added: &str| {
+        let member = |code| {
+            format!(
+                "{{'if':{{'properties':{{'kind':{{'const':{code}}}}}}},'then':{{'properties':{{'p{code}':{{}}{added}}}}}}}"
+            )
+        };
+        let members: Vec<_> = (0..300).map(member).collect();
+        schema(&format!("{{D2020,'unevaluatedProperties':false,'allOf':[{}]}}", members.join(",")))
+    };
+    assert_eq!(refusals(&closed(",'note':{'type':'string'}"), &closed("")), [""; 0]);
+}
+
+#[test]
 fn references_are_compared_by_their_content() {
     let order = |price: &str| {
         parse_with("{'properties':{'price':{'$ref':'price.json'}}}", &[["price.json", price]])

@@ -3,6 +3,8 @@
 //! The check walks the writer's subschemas. Beside each, it knows subschemas of the reader that then
 //! hold. A member of the writer must be evaluated by one of these, or fit the reader's keyword.
 
+use std::collections::BTreeSet;
+
 use super::evaluators::{
     JsonContainer, JsonEvaluator, JsonMember, JsonReach, in_place, is_unconditional,
     schemas_listing,
@@ -11,7 +13,7 @@ use crate::SchemaError;
 use crate::json_schema::compatibility::findings::JsonFindings;
 use crate::json_schema::compatibility::objects::{JsonMemberRules, PROPERTY_RULES};
 use crate::json_schema::compatibility::{JsonCompared, JsonComparison, arrays, resolved};
-use crate::json_schema::limits::COVERAGE_DEPTH_MAX;
+use crate::json_schema::limits::{COVERAGE_DEPTH_MAX, SCANNED_NODES_PER_STEP, text_steps};
 use crate::json_schema::node::{JsonCombinator, JsonConditional, JsonNodeId, JsonRule};
 
 /// One keyword of the reader, during the walk through the writer's subschemas.
@@ -22,6 +24,8 @@ struct JsonCoverage<'c, 'a> {
     remaining: JsonNodeId,
     /// The reader's subschemas that hold for the values under consideration.
     holding: Vec<JsonNodeId>,
+    /// The properties that the reader evaluates in every object.
+    listed: BTreeSet<&'a str>,
     /// The writer's subschemas that the walk is inside.
     path: Vec<JsonNodeId>,
 }
@@ -39,7 +43,17 @@ impl JsonComparison<'_> {
             return Ok(JsonFindings::default());
         }
         let holding = in_place(self.reader, siblings, JsonReach::Certain, self.budget)?;
-        JsonCoverage { comparison: self, container, remaining, holding, path: Vec::new() }
+        let mut listed = BTreeSet::new();
+        let reader = self.reader;
+        for id in &holding {
+            for evaluator in container.evaluators(&reader[*id].rule, self.budget)? {
+                if let JsonMember::Named(name) = evaluator.member {
+                    self.budget.spend(text_steps(name))?;
+                    listed.insert(name);
+                }
+            }
+        }
+        JsonCoverage { comparison: self, container, remaining, holding, listed, path: Vec::new() }
             .check(writer, false)
     }
 }
@@ -50,7 +64,9 @@ impl JsonCoverage<'_, '_> {
     fn check(&mut self, writer: JsonNodeId, is_bounded: bool) -> JsonCompared {
         let graph = self.comparison.writer;
         let writer = resolved(graph, writer, self.comparison.budget)?;
-        self.comparison.budget.spend((self.holding.len() + self.path.len()) as u64)?;
+        self.comparison
+            .budget
+            .spend(1 + (self.holding.len() + self.path.len()) as u64 / SCANNED_NODES_PER_STEP)?;
         let reader = self.comparison.reader;
         let evaluates_all = |id: &JsonNodeId| self.container.remaining(&reader[*id].rule).is_some();
         if self.container.is_excluded_by(&graph[writer].rule)
@@ -145,7 +161,9 @@ impl JsonCoverage<'_, '_> {
             if let JsonRule::Combined(combination) = &reader[*id].rule
                 && !is_unconditional(combination)
             {
-                self.comparison.budget.spend(1 + combination.members.len() as u64 / 8)?;
+                self.comparison
+                    .budget
+                    .spend(1 + combination.members.len() as u64 / SCANNED_NODES_PER_STEP)?;
                 candidates.extend(&combination.members);
             }
         }
@@ -179,7 +197,7 @@ impl JsonCoverage<'_, '_> {
     fn assume(&mut self, reader: JsonNodeId) -> Result<(), SchemaError> {
         let JsonComparison { reader: graph, budget, .. } = self.comparison;
         for id in in_place(graph, reader, JsonReach::Certain, budget)? {
-            budget.spend(self.holding.len() as u64 / 8)?;
+            budget.spend(self.holding.len() as u64 / SCANNED_NODES_PER_STEP)?;
             if !self.holding.contains(&id) {
                 self.holding.push(id);
             }
@@ -199,12 +217,26 @@ impl JsonCoverage<'_, '_> {
         Ok(findings)
     }
 
+    /// Tries the reader's conditions of the same text first, and then all.
     fn check_conditional(&mut self, written: &JsonConditional) -> JsonCompared {
+        let fingerprint = self.comparison.writer[written.condition].fingerprint;
+        let findings = self.check_branches(written, Some(fingerprint))?;
+        if findings.is_empty() { Ok(findings) } else { self.check_branches(written, None) }
+    }
+
+    fn check_branches(
+        &mut self,
+        written: &JsonConditional,
+        fingerprint: Option<u64>,
+    ) -> JsonCompared {
         let reader = self.comparison.reader;
         let mut when_true = Vec::new();
         let mut when_false = Vec::new();
         for id in &self.holding {
             let JsonRule::Conditional(read) = &reader[*id].rule else { continue };
+            if fingerprint.is_some_and(|wanted| reader[read.condition].fingerprint != wanted) {
+                continue;
+            }
             if self.comparison.compare(read.condition, written.condition)?.is_empty() {
                 when_true.extend([read.condition, read.when_true]);
             }
@@ -251,8 +283,15 @@ impl JsonCoverage<'_, '_> {
 
     /// Whether the reader evaluates all members of a writer's evaluator.
     fn is_evaluated(&mut self, written: JsonEvaluator<'_>) -> Result<bool, SchemaError> {
+        if let JsonMember::Named(name) = written.member {
+            self.comparison.budget.spend(text_steps(name))?;
+            if self.listed.contains(name) {
+                return Ok(true);
+            }
+        }
         let reader = self.comparison.reader;
-        for id in &self.holding {
+        // The subschemas that were assumed last are the likeliest.
+        for id in self.holding.iter().rev() {
             let rule = &reader[*id].rule;
             if self.container.remaining(rule).is_some()
                 || !schemas_listing(rule, written.member, self.comparison.budget)?.is_empty()
