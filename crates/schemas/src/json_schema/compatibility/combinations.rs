@@ -33,8 +33,8 @@ impl JsonMemberMatching {
     ) -> Self {
         let is_reader_smaller = reader.len() < writer.len();
         let [smaller, larger] = if is_reader_smaller { [reader, writer] } else { [writer, reader] };
-        let [smaller_graph, larger_graph] =
-            if is_reader_smaller { graphs } else { [graphs[1], graphs[0]] };
+        let smaller_graph = graphs[usize::from(!is_reader_smaller)];
+        let larger_graph = graphs[usize::from(is_reader_smaller)];
         let positions: BTreeMap<u64, usize> =
             larger.iter().map(|member| larger_graph[*member].fingerprint).zip(0..).collect();
         // A member without a twin has mostly kept its place behind the previous one.

@@ -393,7 +393,8 @@ impl PatternCompiler<'_> {
     fn fill_optional(&mut self, split: InstructionId, is_greedy: bool) {
         let body = split + 1;
         let exit = self.next_id();
-        let [first, second] = if is_greedy { [body, exit] } else { [exit, body] };
+        let first = if is_greedy { body } else { exit };
+        let second = if is_greedy { exit } else { body };
         self.fill(split, Instruction::Split { first, second });
     }
 }

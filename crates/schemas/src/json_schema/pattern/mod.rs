@@ -76,6 +76,7 @@ impl JsonPatternFactory {
                 pattern(Ok(program), java_program)
             }
             (Err(_), Ok(java_program)) => pattern(Ok(java_program), None),
+            (Err(error), Err(_)) if error.is_limit() => pattern(Err(error), None),
             (Err(_), Err(error)) => pattern(Err(error), None),
         }
     }

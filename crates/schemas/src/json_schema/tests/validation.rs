@@ -174,6 +174,7 @@ fn endless_recursion_ends_within_the_stack() {
         "{'$ref':'#'}",
         "{'anyOf':[{'$ref':'#'}]}",
         "{'dependencies':{'a':{'$ref':'#'}}}",
+        "{'oneOf':[{'format':'a'},{'format':'b'}],'not':{'$ref':'#/r'},'r':{'oneOf':[{'$ref':'#/r'}]}}",
         "{'oneOf':[{'format':'date'},{'format':'time'},{'$ref':'#'}]}",
         "{D2020,'if':{'not':{'$ref':'#'}},'unevaluatedProperties':false}",
     ] {
@@ -182,4 +183,13 @@ fn endless_recursion_ends_within_the_stack() {
     }
     let deep = format!("{}1{}", "{'a':".repeat(250), "}".repeat(250));
     assert_eq!(validate(&schema("{'additionalProperties':{'$ref':'#'}}"), &deep), Ok(()));
+}
+
+#[test]
+fn the_deepest_pattern_fits_the_stack_below_the_deepest_value() {
+    let pattern = format!(r"({}a?\\g<1>?{})", "(?=".repeat(12), ")".repeat(12));
+    let nested = schema(&format!(
+        "{{'oneOf':[{{'items':{{'$ref':'#'}},'type':'array'}},{{'type':'string','pattern':'{pattern}'}}]}}"
+    ));
+    assert_eq!(validate(&nested, &format!("{}'a'{}", "[".repeat(195), "]".repeat(195))), Ok(()));
 }

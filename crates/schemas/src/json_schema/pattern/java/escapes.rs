@@ -48,7 +48,8 @@ impl JavaTranslator<'_> {
             }
             Some(letter @ ('b' | 'B')) if self.flags.has_unicode_classes => format!(r"\{letter}"),
             Some(letter @ ('b' | 'B')) => {
-                let [after_word, after_other] = if letter == 'b' { ['!', '='] } else { ['=', '!'] };
+                let after_word = if letter == 'b' { '!' } else { '=' };
+                let after_other = if letter == 'b' { '=' } else { '!' };
                 let word = format!("[{ASCII_WORD}]");
                 format!("(?:(?<={word})(?{after_word}{word})|(?<!{word})(?{after_other}{word}))")
             }
