@@ -9,17 +9,18 @@ use crate::json::JsonSyntaxError;
 pub struct SchemaError {
     message: String,
     is_limit: bool,
+    is_tolerated: bool,
 }
 
 impl SchemaError {
     /// The schema breaks a rule of its format.
     pub fn invalid(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_limit: false }
+        Self { message: message.into(), is_limit: false, is_tolerated: false }
     }
 
     /// The schema exceeds a limit of size, depth or work.
     pub fn limit(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_limit: true }
+        Self { message: message.into(), is_limit: true, is_tolerated: false }
     }
 
     /// True if a limit of size, depth or work is the cause.
@@ -27,9 +28,19 @@ impl SchemaError {
         self.is_limit
     }
 
+    /// True if another registry may hold the schema: it has no such limit, or has not always checked the rule.
+    pub fn is_tolerated_elsewhere(&self) -> bool {
+        self.is_limit || self.is_tolerated
+    }
+
+    /// Marks a rule that other registries have not always checked.
+    pub(crate) fn tolerated_elsewhere(self) -> Self {
+        Self { is_tolerated: true, ..self }
+    }
+
     /// Puts `place` and a colon before the message.
     pub fn within(self, place: impl std::fmt::Display) -> Self {
-        Self { message: format!("{place}: {}", self.message), is_limit: self.is_limit }
+        Self { message: format!("{place}: {}", self.message), ..self }
     }
 }
 
@@ -41,7 +52,7 @@ impl From<BudgetExceeded> for SchemaError {
 
 impl From<JsonSyntaxError> for SchemaError {
     fn from(error: JsonSyntaxError) -> Self {
-        Self { message: error.to_string(), is_limit: error.is_limit() }
+        Self { message: error.to_string(), is_limit: error.is_limit(), is_tolerated: false }
     }
 }
 

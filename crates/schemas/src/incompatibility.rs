@@ -18,3 +18,13 @@ impl fmt::Display for Incompatibility {
         write!(formatter, "{} at {}: {}", self.rule, self.path, self.description)
     }
 }
+
+/// The treatment of the properties that a JSON Schema does not list. Other formats have one policy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum CompatibilityPolicy {
+    /// Data may have every property that its schema allows.
+    #[default]
+    Strict,
+    /// Writers send only the properties that they list, and readers ignore all others.
+    Lenient,
+}

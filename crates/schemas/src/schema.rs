@@ -5,8 +5,8 @@ use crate::json_schema::JsonSchema;
 use crate::limits::SCHEMA_BYTES_MAX;
 use crate::protobuf::ProtobufSchema;
 use crate::{
-    EncodedPayload, Incompatibility, PayloadError, ReferencedSchema, SchemaError, SchemaFormat,
-    SchemaPayload, WorkBudget,
+    CompatibilityPolicy, EncodedPayload, Incompatibility, PayloadError, ReferencedSchema,
+    SchemaError, SchemaFormat, SchemaPayload, WorkBudget,
 };
 
 /// A parsed schema, with the types of its references.
@@ -85,6 +85,12 @@ impl Schema {
         self.as_avro()?.resolved_text().ok()
     }
 
+    /// Protobuf's text without extensions and custom options, for `format=ignore_extensions`.
+    /// It is `None` for other formats, and if it exceeds the limits of a schema.
+    pub fn text_without_extensions(&self) -> Option<String> {
+        self.as_protobuf()?.text_without_extensions().ok()
+    }
+
     /// The name of a record's type in the subjects of the record name strategies.
     pub fn record_name(&self, message_indexes: &[u32]) -> Option<String> {
         let name = match &self.0 {
@@ -111,6 +117,16 @@ impl Schema {
         writer: &Schema,
         budget: &mut WorkBudget,
     ) -> Result<Vec<Incompatibility>, SchemaError> {
+        self.incompatibilities_under(CompatibilityPolicy::Strict, writer, budget)
+    }
+
+    /// The same under any policy.
+    pub fn incompatibilities_under(
+        &self,
+        policy: CompatibilityPolicy,
+        writer: &Schema,
+        budget: &mut WorkBudget,
+    ) -> Result<Vec<Incompatibility>, SchemaError> {
         match (&self.0, &writer.0) {
             (ParsedSchema::Avro(reader), ParsedSchema::Avro(writer)) => {
                 reader.incompatibilities(writer, budget)
@@ -118,9 +134,10 @@ impl Schema {
             (ParsedSchema::Protobuf(reader), ParsedSchema::Protobuf(writer)) => {
                 reader.incompatibilities(writer, budget)
             }
-            (ParsedSchema::Json(reader), ParsedSchema::Json(writer)) => {
-                reader.incompatibilities(writer, budget)
-            }
+            (ParsedSchema::Json(reader), ParsedSchema::Json(writer)) => match policy {
+                CompatibilityPolicy::Strict => reader.incompatibilities(writer, budget),
+                CompatibilityPolicy::Lenient => reader.lenient_incompatibilities(writer, budget),
+            },
             _ => Ok(vec![Incompatibility {
                 path: "/".to_owned(),
                 rule: "SCHEMA_TYPE_CHANGED",

@@ -26,7 +26,7 @@ use self::printer::{AvroTextForm, print};
 use self::reader::AvroReader;
 use self::resolution::{AvroPair, AvroResolution};
 pub use self::rows::AvroRowPlan;
-use self::types::{AvroTypeId, AvroTypes};
+use self::types::{AvroKind, AvroTypeId, AvroTypes};
 use self::writer::AvroWriter;
 use crate::json::{self, excerpt};
 use crate::{
@@ -83,6 +83,21 @@ impl AvroSchema {
 
     pub fn resolved_text(&self) -> Result<String, SchemaError> {
         print(&self.types, self.root, &[], AvroTextForm::Stored)
+    }
+
+    /// The text with its references inside, and with sorted properties.
+    pub fn comparable_text(&self, normalizes: bool) -> String {
+        let form = if normalizes { AvroTextForm::Normalized } else { AvroTextForm::Sorted };
+        // No request can inline references that exceed the limits.
+        print(&self.types, self.root, &[], form)
+            .or_else(|_| print(&self.types, self.root, &self.referenced, form))
+            .unwrap_or_else(|_| self.text.clone())
+    }
+
+    /// The names of the fields of the outermost type.
+    pub fn field_names(&self) -> Vec<String> {
+        let AvroKind::Record(record) = &self.types[self.root].kind else { return Vec::new() };
+        record.fields.iter().map(|field| field.name.clone()).collect()
     }
 
     /// The full name of the outermost type, if it has one.

@@ -17,8 +17,13 @@ pub struct AvroName(Box<str>);
 impl AvroName {
     /// Qualifies `name` by `namespace`, unless it has a dot. An empty namespace is none.
     pub fn new(name: &str, namespace: &str) -> Result<Self, SchemaError> {
+        check_identifier(name.rsplit_once('.').map_or(name, |(_, simple)| simple))?;
+        Self::of_alias(name, namespace)
+    }
+
+    /// The same for an alias, which may be an invalid name: that is how such a name is corrected.
+    pub fn of_alias(name: &str, namespace: &str) -> Result<Self, SchemaError> {
         let (namespace, simple) = name.rsplit_once('.').unwrap_or((namespace, name));
-        check_identifier(simple)?;
         check_length(name, namespace.len() + simple.len())?;
         let dot = if namespace.is_empty() { "" } else { "." };
         Ok(Self([namespace, dot, simple].concat().into()))

@@ -213,7 +213,7 @@ impl<'a> AvroParser<'a> {
         for text in attributes.aliases()? {
             // Java prints ".Old" as "Old", so the stored text has it in the type's namespace.
             let text = text.strip_prefix('.').filter(|rest| !rest.contains('.')).unwrap_or(text);
-            let alias = AvroName::new(text, name.namespace())?;
+            let alias = AvroName::of_alias(text, name.namespace())?;
             self.spend_on(alias.full())?;
             aliases.extend(seen.insert(alias.clone()).then_some(alias));
         }
@@ -238,7 +238,9 @@ impl<'a> AvroParser<'a> {
         let default = attributes.optional_text("default").map(str::to_owned);
         if let Some(unknown) = default.as_ref().filter(|symbol| !ordinals.contains_key(*symbol)) {
             let unknown = excerpt(unknown);
-            return Err(SchemaError::invalid(format!("the default {unknown:?} is not a symbol")));
+            let error = SchemaError::invalid(format!("the default {unknown:?} is not a symbol"));
+            // Before Avro 1.9, it was a property like any other.
+            return Err(error.tolerated_elsewhere());
         }
         Ok(AvroKind::Enum(Box::new(AvroEnum { naming, symbols, ordinals, default })))
     }
@@ -293,4 +295,5 @@ fn defined_twice(name: &AvroName) -> SchemaError {
         "the type {} has two different definitions: define it once, and then use its name",
         name.full()
     ))
+    .tolerated_elsewhere()
 }

@@ -16,6 +16,8 @@ use crate::limits::{JSON_DEPTH_MAX, SCHEMA_BYTES_MAX};
 pub enum AvroTextForm {
     /// Properties, aliases and defaults are as the author wrote them.
     Stored,
+    /// They are sorted. The text has the same length as the stored one.
+    Sorted,
     /// They are sorted and spelt in one way.
     Normalized,
 }
@@ -77,7 +79,7 @@ impl AvroPrinter<'_> {
 
     fn definition(&mut self, avro_type: &AvroType, namespace: &str) -> Result<(), SchemaError> {
         let is_error = matches!(&avro_type.kind, AvroKind::Record(record) if record.is_error);
-        let keeps_error = is_error && self.form == AvroTextForm::Stored;
+        let keeps_error = is_error && self.form != AvroTextForm::Normalized;
         self.out.push('{');
         self.text("type", Some(if keeps_error { "error" } else { avro_type.keyword() }));
         if let Some(naming) = avro_type.naming() {
@@ -111,13 +113,13 @@ impl AvroPrinter<'_> {
     fn name_and_doc(&mut self, naming: &AvroNaming, namespace: &str) {
         self.text("name", Some(naming.name.simple()));
         self.text("namespace", Some(naming.name.namespace()).filter(|own| *own != namespace));
-        let keeps_empty_doc = self.form == AvroTextForm::Stored;
+        let keeps_empty_doc = self.form != AvroTextForm::Normalized;
         self.text("doc", naming.doc.as_deref().filter(|doc| keeps_empty_doc || !doc.is_empty()));
     }
 
     fn type_aliases(&mut self, naming: &AvroNaming) {
         let mut aliases: Vec<_> = naming.aliases.iter().collect();
-        if self.form == AvroTextForm::Normalized {
+        if self.form != AvroTextForm::Stored {
             aliases.sort();
         }
         let namespace = naming.name.namespace();
@@ -138,6 +140,9 @@ impl AvroPrinter<'_> {
         if self.form == AvroTextForm::Normalized {
             default =
                 default.map(|value| Cow::Owned(normal_default(self.types, field.type_id, &value)));
+        }
+        if self.form != AvroTextForm::Stored {
+            default.iter_mut().for_each(|value| value.to_mut().sort_keys());
             aliases.sort();
         }
         if let Some(default) = default {
@@ -156,7 +161,9 @@ impl AvroPrinter<'_> {
     fn properties(&mut self, properties: &JsonObject, owner: Option<&AvroType>) {
         let properties = match self.form {
             AvroTextForm::Stored => Cow::Borrowed(properties),
-            AvroTextForm::Normalized => Cow::Owned(normal_properties(properties, owner)),
+            AvroTextForm::Sorted | AvroTextForm::Normalized => {
+                Cow::Owned(normal_properties(properties, owner))
+            }
         };
         for (key, value) in properties.iter() {
             value.write_to(&mut self.key(key).out);

@@ -23,8 +23,8 @@ mod validate;
 
 use crate::json::{self, JsonNumber, JsonValue};
 use crate::{
-    EncodedPayload, Incompatibility, PayloadError, ReferencedSchema, SchemaError, SchemaPayload,
-    WorkBudget,
+    CompatibilityPolicy, EncodedPayload, Incompatibility, PayloadError, ReferencedSchema,
+    SchemaError, SchemaPayload, WorkBudget,
 };
 use limits::{PARSED_BYTES_PER_STEP, VALIDATION_STEPS_PER_NODE};
 use node::JsonSchemaGraph;
@@ -101,7 +101,21 @@ impl JsonSchema {
         writer: &Self,
         budget: &mut WorkBudget,
     ) -> Result<Vec<Incompatibility>, SchemaError> {
-        compatibility::incompatibilities(&self.graph, &writer.graph, budget)
+        let policy = CompatibilityPolicy::Strict;
+        compatibility::incompatibilities(&self.graph, &writer.graph, policy, budget)
+    }
+
+    /// The same under [`CompatibilityPolicy::Lenient`].
+    ///
+    /// # Errors
+    /// When the comparison exceeds a limit.
+    pub fn lenient_incompatibilities(
+        &self,
+        writer: &Self,
+        budget: &mut WorkBudget,
+    ) -> Result<Vec<Incompatibility>, SchemaError> {
+        let policy = CompatibilityPolicy::Lenient;
+        compatibility::incompatibilities(&self.graph, &writer.graph, policy, budget)
     }
 
     /// Checks that the payload is JSON that fits this schema.

@@ -6,6 +6,7 @@
 //! and everything else about a schema follows from that text alone.
 //!
 //! An import is a reference that the caller passes, or a built-in file. It never opens a file.
+//! Any other import is kept in the text, and may serve only options: its types are unknown.
 //!
 //! Names are resolved here, and records are read here, instead of by `prost-reflect`. That library
 //! refuses files that other registries hold, and bounds neither its work nor nested `Any` values.
@@ -14,9 +15,11 @@
 mod builtin;
 mod compatibility;
 mod descriptor;
+mod extensions;
 mod kind;
 mod limits;
 mod link;
+mod map_places;
 mod names;
 mod options;
 mod print;
@@ -30,7 +33,7 @@ mod tests;
 mod types;
 mod wire;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use prost::Message;
@@ -42,6 +45,7 @@ use crate::{
 };
 use descriptor::FileDeclaration;
 use limits::PRINT_ROUNDS_MAX;
+use map_places::EntriesLastTexts;
 use print::PrintOrder;
 pub(crate) use rows::ProtoRowPlan;
 use types::ProtoTypes;
@@ -54,6 +58,8 @@ const DESCRIPTOR_NAME: &str = "default";
 pub(crate) struct ProtobufSchema {
     text: String,
     normalized_text: String,
+    /// `None` if no map precedes a nested message.
+    entries_last: Option<EntriesLastTexts>,
     /// The serialized `FileDescriptorProto`.
     descriptor: Vec<u8>,
     types: ProtoTypes,
@@ -68,6 +74,16 @@ impl ProtobufSchema {
         budget: &mut WorkBudget,
     ) -> Result<Self, SchemaError> {
         let file = source::read(text, budget)?;
+        // Confluent's registry has stored files without resolving their names.
+        Self::of_file(file, text, references, budget).map_err(SchemaError::tolerated_elsewhere)
+    }
+
+    fn of_file(
+        file: FileDeclaration,
+        text: &str,
+        references: &[ReferencedSchema],
+        budget: &mut WorkBudget,
+    ) -> Result<Self, SchemaError> {
         let imports = read_imports(&file, references, budget)?;
         let mut printed = PrintedFile::new(file, &imports, budget)?;
         if printed.text == text {
@@ -102,6 +118,41 @@ impl ProtobufSchema {
         self.normalized_text.clone()
     }
 
+    /// The stored or the normalized text, as if every map followed the nested messages beside it.
+    pub(crate) fn comparable_text(&self, normalizes: bool) -> &str {
+        match (&self.entries_last, normalizes) {
+            (Some(texts), true) => &texts.sorted,
+            (Some(texts), false) => &texts.declared,
+            (None, true) => &self.normalized_text,
+            (None, false) => &self.text,
+        }
+    }
+
+    /// False if a stored text cannot differ from this one only in the places of maps.
+    pub(crate) fn may_have_text(&self, stored: &str) -> bool {
+        map_places::have_same_other_lines(&self.text, stored)
+    }
+
+    /// Whether `reader` finds the type of each record that a writer with this schema may send.
+    pub(crate) fn has_indexes_of(&self, reader: &Self) -> bool {
+        map_places::keep_record_types(&self.types, &reader.types)
+    }
+
+    /// The text without extensions, their ranges, and custom options other than Confluent's.
+    pub(crate) fn text_without_extensions(&self) -> Result<String, SchemaError> {
+        let mut file = FileDeclaration::decode(self.descriptor.as_slice())
+            .map_err(|error| SchemaError::invalid(error.to_string()))?;
+        extensions::remove(&mut file)?;
+        print::print(&file, &self.types, PrintOrder::Declared, &mut WorkBudget::for_schema())
+    }
+
+    /// The names of the fields of the top-level messages.
+    pub(crate) fn field_names(&self) -> Vec<String> {
+        let messages = self.types.messages_at(&self.types.roots);
+        let fields = messages.flat_map(|message| message.fields.values());
+        fields.filter(|field| !field.is_extension).map(|field| field.name.clone()).collect()
+    }
+
     /// The `FileDescriptorProto` in base64.
     pub(crate) fn serialized(&self) -> String {
         source::BASE64.encode(&self.descriptor)
@@ -112,14 +163,15 @@ impl ProtobufSchema {
         Some(&records::message_at(&self.types, message_indexes).ok()?.full_name)
     }
 
-    /// Fails if an import is missing, or if client libraries would refuse the file.
+    /// Fails if client libraries would refuse the file.
     pub(crate) fn check_strictly(&self) -> Result<(), SchemaError> {
         self.strict_verdict.clone()
     }
 
     /// An estimate of the schema's size in memory.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let texts = self.text.capacity() + self.normalized_text.capacity();
+        let reordered = self.entries_last.as_ref().map_or(0, EntriesLastTexts::memory_bytes);
+        let texts = self.text.capacity() + self.normalized_text.capacity() + reordered;
         size_of::<Self>() + texts + self.descriptor.capacity() + self.types.memory_bytes()
     }
 
@@ -178,11 +230,20 @@ impl PrintedFile {
     ) -> Result<ProtobufSchema, SchemaError> {
         let Self { mut file, types, text } = self;
         let normalized_text = print::print(&file, &types, PrintOrder::Sorted, budget)?;
-        let strict_verdict = check_imports(&file, imports).and_then(|()| strict::check(&file));
+        let strict_verdict = strict::check(&file);
+        let entries_last = EntriesLastTexts::of(&file, &types);
         options::remove_uninterpreted(&mut file)?;
+        remove_unknown_imports(&mut file, imports);
         file.name = DESCRIPTOR_NAME.to_owned();
         let descriptor = file.encode_to_vec();
-        Ok(ProtobufSchema { text, normalized_text, descriptor, types, strict_verdict })
+        Ok(ProtobufSchema {
+            text,
+            normalized_text,
+            entries_last,
+            descriptor,
+            types,
+            strict_verdict,
+        })
     }
 }
 
@@ -215,15 +276,15 @@ fn read_imports(
     Ok(imports)
 }
 
-fn check_imports(file: &FileDeclaration, imports: &[FileDeclaration]) -> Result<(), SchemaError> {
+/// Client libraries refuse a descriptor with an import that they cannot get.
+fn remove_unknown_imports(file: &mut FileDeclaration, imports: &[FileDeclaration]) {
     let known: BTreeSet<&String> = imports.iter().map(|import| &import.name).collect();
-    match file.imports.iter().find(|path| !known.contains(path)) {
-        None => Ok(()),
-        Some(path) => Err(SchemaError::invalid(format!(
-            "the import '{}' is unknown; register that file, and add a reference with this name",
-            excerpt(path)
-        ))),
+    let kept = (0..).zip(&file.imports).filter(|(_, path)| known.contains(path));
+    let new_positions: BTreeMap<i32, i32> = kept.map(|(position, _)| position).zip(0..).collect();
+    for positions in [&mut file.public_imports, &mut file.weak_imports] {
+        *positions = positions.iter().filter_map(|old| new_positions.get(old).copied()).collect();
     }
+    file.imports.retain(|path| known.contains(path));
 }
 
 /// The names of the messages in each scope of the schema's own file, in order. Map entries have none.

@@ -27,6 +27,18 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
 const EDITIONS: &str =
     "Protobuf editions are not supported; use syntax = \"proto3\" or syntax = \"proto2\"";
 
+/// The words in the parser's errors about the grammar. Its other errors are about rules of `protoc`,
+/// such as that proto3 has no defaults.
+const SYNTAX_ERRORS: [&str; 7] = [
+    "invalid token",
+    "invalid string",
+    "invalid identifier",
+    "unterminated string",
+    "unknown syntax",
+    "but found '",
+    "but reached end of file",
+];
+
 /// True if `text` can only be base64. Every statement of a `.proto` file has `;` or `{`.
 pub(super) fn is_descriptor(text: &str) -> bool {
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
@@ -108,8 +120,10 @@ fn read_text(text: &str, budget: &mut WorkBudget) -> Result<FileDeclaration, Sch
         let problem: String = error.to_string().chars().take(NAME_BYTES_MAX).collect();
         let refusal = if problem.contains("recursion limit") {
             too_deep()
-        } else {
+        } else if SYNTAX_ERRORS.iter().any(|words| problem.contains(words)) {
             SchemaError::invalid(problem)
+        } else {
+            SchemaError::invalid(problem).tolerated_elsewhere()
         };
         match error.span() {
             Some(span) => refusal.within(position(&text, span.start)),

@@ -120,3 +120,9 @@ fn depth_and_size_are_limited_also_in_the_stored_text() {
     let long_name = format!("{{'type':'fixed','name':'{}','size':0}}", "n".repeat(5000));
     assert!(try_parse(&long_name).unwrap_err().is_limit());
 }
+
+#[test]
+fn an_alias_may_be_an_invalid_name() {
+    let text = "{'type':'fixed','name':'F','namespace':'a','size':1,'aliases':['old-name','b.1']}";
+    assert_eq!(parse(text).text(), quoted(text));
+}

@@ -2,10 +2,24 @@
 
 use std::fmt::Display;
 
-use crate::Incompatibility;
 use crate::json_schema::limits::text_steps;
 use crate::json_schema::node::pointer_part;
 use crate::limits::INCOMPATIBILITIES_MAX;
+use crate::{CompatibilityPolicy, Incompatibility};
+
+/// The rules about properties that one side does not list. The lenient policy drops their findings.
+const RULES_OF_UNLISTED_PROPERTIES: [&str; 6] = [
+    "ADDITIONAL_PROPERTIES_NARROWED",
+    "ADDITIONAL_PROPERTIES_REMOVED",
+    "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+];
+
+fn is_of_unlisted_property(finding: &Incompatibility) -> bool {
+    RULES_OF_UNLISTED_PROPERTIES.contains(&finding.rule)
+}
 
 /// At most [`INCOMPATIBILITIES_MAX`] findings. Their paths are relative to the pair.
 #[derive(Debug, Clone, Default)]
@@ -29,8 +43,24 @@ impl JsonFindings {
     }
 
     pub fn append(&mut self, other: Self) {
-        let room = INCOMPATIBILITIES_MAX.saturating_sub(self.0.len());
-        self.0.extend(other.0.into_iter().take(room));
+        for finding in other.0 {
+            if self.0.len() < INCOMPATIBILITIES_MAX {
+                self.0.push(finding);
+            } else if let Some(last) = self.0.last_mut()
+                && is_of_unlisted_property(last)
+            {
+                // A full list keeps one finding that no policy drops, if there is any.
+                *last = finding;
+            }
+        }
+    }
+
+    /// The findings that count under a policy.
+    pub fn under(mut self, policy: CompatibilityPolicy) -> Self {
+        if policy == CompatibilityPolicy::Lenient {
+            self.0.retain(|finding| !is_of_unlisted_property(finding));
+        }
+        self
     }
 
     /// Adds a finding about a keyword.

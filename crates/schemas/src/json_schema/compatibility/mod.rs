@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 
 use super::limits::COMPARISON_DEPTH_MAX;
 use super::node::{JsonConditional, JsonNodeId, JsonRule, JsonSchemaGraph};
-use crate::{Incompatibility, SchemaError, WorkBudget};
+use crate::{CompatibilityPolicy, Incompatibility, SchemaError, WorkBudget};
 use findings::JsonFindings;
 
 /// A node of the reader, and the node of the writer whose values it must accept.
@@ -59,12 +59,14 @@ struct JsonComparison<'a> {
     /// The pairs that were reached at the limit of depth, and still count as compatible.
     deferred: Vec<JsonNodePair>,
     depth: usize,
+    policy: CompatibilityPolicy,
     budget: &'a mut WorkBudget,
 }
 
 pub fn incompatibilities(
     reader: &JsonSchemaGraph,
     writer: &JsonSchemaGraph,
+    policy: CompatibilityPolicy,
     budget: &mut WorkBudget,
 ) -> Result<Vec<Incompatibility>, SchemaError> {
     let mut comparison = JsonComparison {
@@ -76,6 +78,7 @@ pub fn incompatibilities(
         accepted: Vec::new(),
         deferred: Vec::new(),
         depth: 0,
+        policy,
         budget,
     };
     loop {
@@ -125,7 +128,7 @@ impl JsonComparison<'_> {
         }
         let accepted_before = self.accepted.len();
         self.depth += 1;
-        let findings = self.compare_nodes(pair.reader, pair.writer)?;
+        let findings = self.compare_nodes(pair.reader, pair.writer)?.under(self.policy);
         self.depth -= 1;
         self.finish(pair, &findings, accepted_before)?;
         Ok(findings)

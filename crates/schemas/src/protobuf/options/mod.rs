@@ -140,9 +140,17 @@ pub(super) fn interpret(
 
 /// Removes the options that [`interpret`] has left. Some client libraries refuse them.
 pub(super) fn remove_uninterpreted(file: &mut FileDeclaration) -> Result<(), SchemaError> {
+    retain(file, |number| number != UNINTERPRETED)
+}
+
+/// Keeps the options with some field numbers.
+pub(super) fn retain(
+    file: &mut FileDeclaration,
+    is_kept: fn(u32) -> bool,
+) -> Result<(), SchemaError> {
     visit_file(file, &mut |_, _, options| {
         let mut kept = Vec::new();
-        let entries = wire::entries(options).filter(|entry| entry.number != UNINTERPRETED);
+        let entries = wire::entries(options).filter(|entry| is_kept(entry.number));
         entries.for_each(|entry| entry.write_to(&mut kept));
         *options = kept;
         Ok(())

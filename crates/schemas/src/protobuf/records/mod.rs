@@ -65,15 +65,8 @@ pub(super) fn message_at<'a>(
     types: &'a ProtoTypes,
     indexes: &[u32],
 ) -> Result<&'a ProtoMessage, PayloadError> {
-    let child = |positions: &[usize], index: u32| {
-        let message = types.messages.get(*positions.get(index as usize)?)?;
-        if !message.is_map_entry {
-            return Some(message);
-        }
-        // A record is never a map's entry, so this writer has not counted them, as Java's can do.
-        let declared = positions.iter().filter_map(|position| types.messages.get(*position));
-        declared.filter(|message| !message.is_map_entry).nth(index as usize)
-    };
+    let child =
+        |positions: &[usize], index: u32| message_in_scope(types, positions, index as usize);
     let first = child(&types.roots, indexes.first().copied().unwrap_or(0));
     let mut rest = indexes.iter().skip(1);
     let found = first.and_then(|first| rest.try_fold(first, |outer, at| child(&outer.nested, *at)));
@@ -86,6 +79,23 @@ pub(super) fn message_at<'a>(
             }
         })
     })
+}
+
+/// The message that one index names among those of a scope.
+pub(super) fn message_in_scope<'a>(
+    types: &'a ProtoTypes,
+    positions: &[usize],
+    index: usize,
+) -> Option<&'a ProtoMessage> {
+    let message = types.messages.get(*positions.get(index)?)?;
+    if !message.is_map_entry {
+        return Some(message);
+    }
+    // A record is never a map's entry, so this writer has not counted them, as Java's can do.
+    let messages = positions.iter().filter_map(|position| types.messages.get(*position));
+    let mut declared = messages.filter(|message| !message.is_map_entry);
+    // Or its maps have other places, which leaves no doubt if the scope has only one message.
+    declared.clone().nth(index).or_else(|| declared.next().filter(|_| declared.next().is_none()))
 }
 
 fn indexes_of(types: &ProtoTypes, name: &str) -> Option<Vec<u32>> {

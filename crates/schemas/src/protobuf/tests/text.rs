@@ -202,9 +202,31 @@ fn references_are_found_by_import_path() {
 #[test]
 fn import_does_not_open_a_file() {
     // Tests run in the crate's folder, where this file exists.
-    let text = proto3("import \"src/protobuf/builtin.proto.txt\"; message A {}");
-    let refusal = parse(&text).check_strictly().unwrap_err().to_string();
-    assert!(refusal.contains("the import 'src/protobuf/builtin.proto.txt' is unknown"));
+    let text = proto3(
+        "import \"src/protobuf/builtin.proto.txt\"; message A { google.type.Money price = 1; }",
+    );
+    let refusal = try_parse(&text, &[]).unwrap_err().to_string();
+    assert!(refusal.contains("the type 'google.type.Money' is unknown"), "{refusal}");
+}
+
+#[test]
+fn import_that_serves_only_options_needs_no_reference() {
+    let schema = parse(&proto3(
+        "import 'validate/validate.proto'; import public 'google/protobuf/empty.proto';
+         message A { string a = 1 [(validate.rules).string.min_len = 1]; }",
+    ));
+    schema.check_strictly().unwrap();
+    assert!(schema.text().contains("validate/validate.proto") && schema.text().contains("min_len"));
+    pool_of(&schema);
+    let served = parse(&schema.serialized());
+    assert!(served.text().contains("import public \"google"), "{}", served.text());
+}
+
+#[test]
+fn extensions_and_custom_options_can_be_left_out() {
+    let text = parse(LEGACY).text_without_extensions().unwrap();
+    assert!(!text.contains("exten") && !text.contains('('), "{text}");
+    assert!(text.contains("[packed = true]") && text.contains("default = 0.1"), "{text}");
 }
 
 #[test]
