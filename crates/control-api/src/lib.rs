@@ -39,6 +39,7 @@ mod author;
 mod bounded_table;
 mod cluster_topics;
 pub mod codec;
+mod deleted_schema;
 mod documents;
 mod early_reply;
 mod error;
@@ -82,6 +83,7 @@ pub use archived::{CONFIRMATION_WAIT_MAX, NotArchived, confirm_archived, confirm
 pub use author::AuthorSource;
 pub use bounded_table::{BoundedTable, CrowdedTable};
 pub use cluster_topics::ClusterTopic;
+pub use deleted_schema::DeletedSchema;
 pub use documents::{DocumentPage, DocumentRead};
 pub use early_reply::{CommandKey, CommandSeries, EarlyReply, EarlyReplyStream};
 pub use error::{CallError, CallErrorKind, OpError};

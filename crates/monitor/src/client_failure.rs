@@ -1,5 +1,6 @@
 //! An error that a client keeps getting, with its cause and its remedy.
 
+use ottla_control_api::DeletedSchema;
 use ottla_model::{quoted, shell_word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -164,6 +165,22 @@ const ADVICE: &[ErrorAdvice] = &[
     },
 ];
 
+/// The advice for any error whose text has these words.
+const ADVICE_BY_DETAIL: &[ErrorAdvice] = &[
+    ErrorAdvice {
+        errors: &[DeletedSchema::SOFT],
+        cause: "a schema that it needs was soft-deleted in the registry",
+        remedy: "if the deletion was a mistake, find the schema with `ottla schema list --deleted` and \
+                 register it again; otherwise move the client to a live version",
+    },
+    ErrorAdvice {
+        errors: &[DeletedSchema::PERMANENT],
+        cause: "a schema that it needs was deleted permanently in the registry, or never imported",
+        remedy: "import that schema with its id, from another registry or from its file; a new \
+                 registration would give it another id",
+    },
+];
+
 const GENERAL_ADVICE: ErrorAdvice = ErrorAdvice {
     errors: &[],
     cause: "the broker refuses its requests",
@@ -174,7 +191,9 @@ impl ClientFailure {
     /// Fills in the cause and the remedy of its error.
     pub fn explained(self) -> Self {
         let known = ADVICE.iter().find(|advice| advice.errors.contains(&self.error.as_str()));
-        let advice = known.unwrap_or(&GENERAL_ADVICE);
+        let is_named =
+            |advice: &&ErrorAdvice| advice.errors.iter().any(|words| self.detail.contains(words));
+        let advice = ADVICE_BY_DETAIL.iter().find(is_named).or(known).unwrap_or(&GENERAL_ADVICE);
         Self { cause: advice.cause.to_owned(), remedy: advice.remedy.to_owned(), ..self }
     }
 
@@ -223,6 +242,24 @@ impl ClientFailure {
         match shell_word(name) {
             Some(word) => format!("ottla client list --search={word}"),
             None => "ottla client list".to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deleted_schema_is_the_cause_whatever_the_error() {
+        for (error, detail, cause) in [
+            ("InvalidRecord", "schema 1 is not registered", "its records break a rule"),
+            ("InvalidRecord", DeletedSchema::SOFT, "soft-deleted"),
+            ("HTTP 404", DeletedSchema::PERMANENT, "deleted permanently"),
+        ] {
+            let failure =
+                ClientFailure { error: error.into(), detail: detail.into(), ..Default::default() };
+            assert!(failure.explained().cause.contains(cause), "{detail}");
         }
     }
 }
