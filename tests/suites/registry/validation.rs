@@ -275,6 +275,9 @@ async fn validation_needs_the_feature_level_at_which_every_broker_knows_it() -> 
     ensure!(topic::create_with(&bootstrap, "orders", 1, &[(CONFIG, "id")]).await.is_err());
     topic::create_with(&bootstrap, "orders", 1, &[(CONFIG, "none")]).await?;
     ensure!(topic::set_config(&bootstrap, Some("orders"), CONFIG, "full").await.is_err());
+    let of_confluent = "confluent.value.schema.validation";
+    topic::set_config(&bootstrap, Some("orders"), of_confluent, "false").await?;
+    ensure!(topic::set_config(&bootstrap, Some("orders"), of_confluent, "true").await.is_err());
     scratch.done();
     Ok(())
 }

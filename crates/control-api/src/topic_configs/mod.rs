@@ -27,7 +27,10 @@ pub use iceberg::{
     TABLE_LAG, TABLE_MODE, TABLE_PARTITIONING, TABLE_RETENTION, TABLE_SNAPSHOTS, TableMode,
 };
 pub use owners::{OwnerAuthorization, TOPIC_OWNERS_FROM, TableStart, TopicWork, TopicWorkOwner};
-pub use schema_validation::SchemaValidation;
+pub use schema_validation::{
+    CONFLUENT_VALIDATION_CONFIGS, SCHEMA_SETTINGS_FROM, SchemaChecks, SchemaValidation,
+    SubjectStrategy,
+};
 pub use settings::{CompactionSettings, Retention, TimestampWindow, TopicCodec, TopicSettings};
 pub use storage_class::{STORAGE_CLASS, STORAGE_CLASS_AFTER, StoragePolicy};
 pub use table::TOPIC_CONFIGS;
@@ -145,12 +148,17 @@ pub fn reference_page() -> String {
     page
 }
 
-/// The configs that clients see of a topic that has these stored. An assignment is none of them.
+/// The configs that clients see of a topic that has these stored. An assignment is none of them, nor is an
+/// unset config of Confluent.
 pub fn shown(
     stored: &BTreeMap<String, String>,
 ) -> impl Iterator<Item = &'static TopicConfig> + use<> {
     let is_declared = stored.contains_key(REPLICAS) && stored.contains_key(REPLICAS_DECLARED);
-    TOPIC_CONFIGS.iter().filter(move |config| config.name != REPLICAS || is_declared)
+    let unset =
+        CONFLUENT_VALIDATION_CONFIGS.map(|name| (!stored.contains_key(name)).then_some(name));
+    TOPIC_CONFIGS.iter().filter(move |config| {
+        (config.name != REPLICAS || is_declared) && !unset.contains(&Some(config.name))
+    })
 }
 
 /// The config of this name. All tags are [`TAG`], which has another name than they.

@@ -7,8 +7,8 @@ use ottla_format::wire_value::wire_enum;
 use ottla_model::TimestampType;
 
 use super::{
-    DECOMPRESSED_MAX, DECOMPRESSED_UNLIMITED, HOLD_MAX, LINGER, SCHEMA_VALIDATION,
-    SchemaValidation, WRITE_CLASS, WriteClass, find,
+    DECOMPRESSED_MAX, DECOMPRESSED_UNLIMITED, HOLD_MAX, LINGER, SchemaValidation, WRITE_CLASS,
+    WriteClass, find,
 };
 use crate::MirrorConfigs;
 
@@ -29,7 +29,7 @@ pub struct TopicSettings {
     pub linger: Option<Duration>,
     /// `ottla.write.class`, when it is set.
     pub write_class: Option<WriteClass>,
-    /// `ottla.schema.validation`
+    /// `ottla.schema.validation`, or `Id` if only a config of Confluent turns validation on.
     pub schema_validation: SchemaValidation,
     /// Whether `cleanup.policy` includes `delete`: without it, no record is deleted before its topic.
     pub is_deletable: bool,
@@ -143,7 +143,7 @@ impl TopicSettings {
             keys_required: policies().any(|policy| policy == "compact"),
             linger: linger.map(Duration::from_millis),
             write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),
-            schema_validation: SchemaValidation::parse(text(SCHEMA_VALIDATION)),
+            schema_validation: SchemaValidation::of(text),
             is_deletable,
             is_mirrored: set(MirrorConfigs::LINK).is_some(),
             retention: (is_limited && is_deletable).then_some(retention),

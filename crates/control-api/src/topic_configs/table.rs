@@ -1,5 +1,9 @@
 //! The entries of the table.
 
+use super::schema_validation::{
+    KEY_STRATEGY, KEY_VALIDATION, STRATEGY_CLASSES, TOPIC_NAME_CLASS, VALUE_STRATEGY,
+    VALUE_VALIDATION,
+};
 use super::{
     ConfigEffect, ConfigType, DECOMPRESSED_MAX, DECOMPRESSED_UNLIMITED, GROWTH_BYTES,
     GROWTH_COOLDOWN, GROWTH_MAX, GROWTH_MOVES_KEYS, GROWTH_RECORDS, GROWTH_WINDOW, HOLD_GROUPS,
@@ -75,6 +79,30 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         ConfigType::Integer { min: -131_072, max: 22 },
         "3",
         "Level when compression.type is zstd.",
+    ),
+    honoured(
+        KEY_VALIDATION,
+        ConfigType::Boolean,
+        "false",
+        "Whether a produced key must name a schema that is registered for the topic.",
+    ),
+    honoured(
+        KEY_STRATEGY,
+        ConfigType::OneOf(STRATEGY_CLASSES),
+        TOPIC_NAME_CLASS,
+        "The subject of that schema, by the class that the producers' serializer uses.",
+    ),
+    honoured(
+        VALUE_VALIDATION,
+        ConfigType::Boolean,
+        "false",
+        "Whether a produced value must name a schema that is registered for the topic.",
+    ),
+    honoured(
+        VALUE_STRATEGY,
+        ConfigType::OneOf(STRATEGY_CLASSES),
+        TOPIC_NAME_CLASS,
+        "The subject of that schema, by the class that the producers' serializer uses.",
     ),
     honoured(
         "delete.retention.ms",

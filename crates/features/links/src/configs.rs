@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use ottla_control_api::MirrorConfigs;
 use ottla_control_api::topic_configs::{
-    self, ConfigEffect, REPLICAS, SCHEMA_VALIDATION, TABLE_MODE, TableMode, TopicConfig,
+    self, CONFLUENT_VALIDATION_CONFIGS, ConfigEffect, REPLICAS, SCHEMA_VALIDATION, TABLE_MODE,
+    TableMode, TopicConfig,
 };
 use ottla_model::printable;
 use ottla_service::MirrorService;
@@ -109,6 +110,10 @@ impl<'a> ConfigTerms<'a> {
         if let Some(generation) = generation.filter(|_| generation > generation_of(set)) {
             changes.insert(MirrorConfigs::GENERATION.to_owned(), generation.to_string());
         }
+        // Brokers of 0.4.0 know neither generations nor these configs.
+        if !self.has_generations {
+            remove_confluent_validation(&mut changes);
+        }
         if link.settings.schema_registry.is_some() {
             // The context of `SubjectNames`.
             let name = if link.settings.prefix.is_empty() { "" } else { &*link.name };
@@ -118,13 +123,22 @@ impl<'a> ConfigTerms<'a> {
             }
             return changes;
         }
-        // The ids in the records would name other schemas here, or none.
-        if TableMode::of(&changes) == Some(TableMode::Schema) {
-            changes.remove(TABLE_MODE);
-        }
-        changes.remove(SCHEMA_VALIDATION);
+        remove_users_of_schemas(&mut changes);
         changes
     }
+}
+
+/// For a link that copies no schemas: the ids in the records would name other schemas here, or none.
+fn remove_users_of_schemas(changes: &mut BTreeMap<String, String>) {
+    if TableMode::of(changes) == Some(TableMode::Schema) {
+        changes.remove(TABLE_MODE);
+    }
+    changes.remove(SCHEMA_VALIDATION);
+    remove_confluent_validation(changes);
+}
+
+fn remove_confluent_validation(changes: &mut BTreeMap<String, String>) {
+    changes.retain(|name, _| !CONFLUENT_VALIDATION_CONFIGS.contains(&name.as_str()));
 }
 
 /// Compares the configs that a mirror has `set`. `inherited` has the value of one that is not set.
@@ -205,6 +219,16 @@ mod tests {
         assert_eq!(followed.changes, map(&expected));
         assert_eq!(followed.unsupported, ["confluent.placement=x"]);
         assert_eq!(follow(&source, &expected).changes, map(&[]));
+    }
+
+    #[test]
+    fn confluents_validation_follows_only_with_the_schemas() {
+        let validation = ("confluent.value.schema.validation", "true");
+        let values = map(&[validation, ("confluent.key.schema.validation", "false")]);
+        let mut changes = follow(&SourceConfigs { values, ..Default::default() }, &[]).changes;
+        assert_eq!(changes, map(&[validation]));
+        remove_users_of_schemas(&mut changes);
+        assert_eq!(changes, map(&[]));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The topic config `ottla.schema.validation`: refuses records that do not fit the topic's schemas.
+//! The topic config `ottla.schema.validation`, and those of Confluent: refuses records that do not fit the topic's schemas.
 //!
 //! A check has three steps. A first pass over the records collects the schemas that they name. The
 //! registry then decides on each schema. A second pass judges each record; at the level `id`, it is
@@ -14,12 +14,14 @@
 mod limits;
 mod permit;
 mod records;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ottla_control_api::topic_configs::SchemaValidation;
+use ottla_control_api::topic_configs::{SchemaChecks, SchemaValidation};
 use ottla_model::TopicId;
 use ottla_service::{
     BatchRejection, Caller, ClientTopic, SchemaValidator, ServiceError, ServiceErrorKind,
@@ -89,12 +91,13 @@ impl RegistryValidator {
         let call = self.registry.call(caller).granted();
         let topic = &batches.topic;
         let subjects = self.subjects_of(&call, topic, freshness).await.map_err(not_stored)?;
-        let checks_keys = subjects.key.is_some();
-        let scan = ValidationScan { batches: Arc::clone(batches), checks_keys, scope };
+        let checks = SchemaChecks::of(&topic.configs);
+        let has_key_subject = subjects.has_key_versions;
+        let scan = ValidationScan { batches: Arc::clone(batches), checks, has_key_subject, scope };
         let service = self.registry.service();
         let first_pass = scan.clone();
         let claims = service.work_for(caller, move || first_pass.claims()).await?;
-        let look_up = PermitLookUp { call: &call, topic, subjects: &subjects, freshness };
+        let look_up = PermitLookUp { call: &call, topic, subjects: &subjects, checks, freshness };
         let permits = permits(&look_up, claims.named).await.map_err(not_stored)?;
         let is_decided = topic.settings.schema_validation == SchemaValidation::Id
             && claims.is_complete

@@ -1,13 +1,13 @@
 //! Decides whether the records of a topic may use a schema.
 //!
-//! A schema needs a live version under `<topic>-value` (or `<topic>-key`), or under
-//! `<topic>-<record name>`. A subject that is only a record's name ties the schema to no topic, so
-//! it does not count. `<topic>` is the topic's own name, also for a write through an alias.
+//! A schema needs a live version under the subject that the topic's strategy names. Without a strategy, that is
+//! `<topic>-value` (or `<topic>-key`), or `<topic>-<record name>`. `<topic>` is the topic's own name, also for a write
+//! through an alias.
 
 use std::sync::Arc;
 
-use ottla_control_api::MirrorConfigs;
-use ottla_control_api::topic_configs::SchemaValidation;
+use ottla_control_api::topic_configs::{SchemaChecks, SchemaValidation, SubjectStrategy};
+use ottla_control_api::{DeletedSchema, MirrorConfigs};
 use ottla_model::NamespaceName;
 use ottla_schemas::framing::RecordPart;
 use ottla_schemas::{Schema, SchemaKey};
@@ -38,8 +38,9 @@ pub enum Freshness {
 /// The subjects of a topic, after their aliases.
 pub struct TopicSubjects {
     pub value: SubjectName,
-    /// `None` if it has no live version. Keys are not checked then.
-    pub key: Option<SubjectName>,
+    pub key: SubjectName,
+    /// Whether `key` has a live version.
+    pub has_key_versions: bool,
 }
 
 /// The records that may use a schema.
@@ -59,7 +60,16 @@ pub struct PermitLookUp<'a> {
     pub call: &'a RegistryCall<'a>,
     pub topic: &'a ClientTopic,
     pub subjects: &'a TopicSubjects,
+    pub checks: SchemaChecks,
     pub freshness: Freshness,
+}
+
+/// The subjects under which a schema may be registered.
+#[derive(Clone, Copy)]
+struct AllowedSubjects<'a> {
+    /// The subject of the topic's keys or values. The others are in its context.
+    of_topic: &'a SubjectName,
+    strategy: SubjectStrategy,
 }
 
 /// The name of a topic in its namespace, whichever name the client has used.
@@ -73,12 +83,11 @@ impl TopicSubjects {
         let subject = |part: RecordPart| SubjectName::parse(&part.subject(own_name(topic)));
         let value = call.unaliased(&subject(RecordPart::Value)?).await?;
         let key = subject(RecordPart::Key)?;
-        let key = match call.versions(&key, Visibility::Live).await {
-            Ok(_) => Some(call.unaliased(&key).await?),
-            Err(error) if error.is_not_found() => None,
-            Err(error) => return Err(error),
-        };
-        Ok(Self { value, key })
+        match call.versions(&key, Visibility::Live).await {
+            Ok(_) => Ok(Self { value, key: call.unaliased(&key).await?, has_key_versions: true }),
+            Err(error) if error.is_not_found() => Ok(Self { value, key, has_key_versions: false }),
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -87,22 +96,53 @@ impl SchemaPermit {
     pub fn refused(refusal: String) -> Self {
         Self { covers_all_records: false, record_names: Vec::new(), refusal, parsed: None }
     }
+
+    fn covers_any_record(&self) -> bool {
+        self.covers_all_records || !self.record_names.is_empty()
+    }
+}
+
+impl AllowedSubjects<'_> {
+    fn covers_all_records(self, subject: &SubjectName) -> bool {
+        use SubjectStrategy::{TopicName, TopicNameOrTopicRecordName};
+        matches!(self.strategy, TopicName | TopicNameOrTopicRecordName) && subject == self.of_topic
+    }
+
+    /// The type of the records that a version of `subject` covers.
+    fn record_name(self, subject: &SubjectName, topic: &str) -> Option<String> {
+        if !["", self.of_topic.context()].contains(&subject.context()) {
+            return None;
+        }
+        let subject = SubjectName::stored("", subject.name());
+        let name = match self.strategy {
+            SubjectStrategy::TopicName => None,
+            SubjectStrategy::RecordName => {
+                Some(subject.name()).filter(|_| !subject.is_of_a_topic())
+            }
+            SubjectStrategy::TopicRecordName | SubjectStrategy::TopicNameOrTopicRecordName => {
+                subject.record_name_in(topic)
+            }
+        };
+        name.map(str::to_owned)
+    }
 }
 
 impl PermitLookUp<'_> {
     /// Fails only if the registry has no answer.
     pub async fn permit(&self, claim: SchemaClaim) -> RegistryResult<SchemaPermit> {
-        let subject = match (claim.side, &self.subjects.key) {
-            (RecordPart::Key, Some(subject)) => subject,
-            _ => &self.subjects.value,
+        let (of_topic, strategy) = match claim.side {
+            RecordPart::Key => (&self.subjects.key, self.checks.key_strategy),
+            RecordPart::Value => (&self.subjects.value, self.checks.value_strategy),
         };
-        let own = self.permit_under(claim.key, subject).await?;
-        let is_refused = !own.covers_all_records && own.record_names.is_empty();
+        let own = self.permit_under(claim.key, AllowedSubjects { of_topic, strategy }).await?;
         // The registry gives the producers of a former mirror the ids of its link's context.
-        if is_refused && let Some(context) = self.topic.configs.get(MirrorConfigs::SCHEMAS) {
-            let copied = SubjectName::of_context(context)?.parse_relative(subject.name())?;
-            let permit = self.permit_under(claim.key, &copied).await?;
-            if permit.covers_all_records {
+        if !own.covers_any_record()
+            && let Some(context) = self.topic.configs.get(MirrorConfigs::SCHEMAS)
+        {
+            let copied = SubjectName::of_context(context)?.parse_relative(of_topic.name())?;
+            let allowed = AllowedSubjects { of_topic: &copied, strategy };
+            let permit = self.permit_under(claim.key, allowed).await?;
+            if permit.covers_any_record() {
                 return Ok(permit);
             }
         }
@@ -112,15 +152,32 @@ impl PermitLookUp<'_> {
     async fn permit_under(
         &self,
         key: SchemaKey,
-        subject: &SubjectName,
+        allowed: AllowedSubjects<'_>,
     ) -> RegistryResult<SchemaPermit> {
         let name = match key {
             SchemaKey::Id(id) => id.to_string(),
             SchemaKey::Guid(guid) => Uuid::from_bytes(guid).to_string(),
         };
-        let refusal = format!("schema {name} is not registered under the subject '{subject}'");
-        match self.decide(key, subject, SchemaPermit::refused(refusal.clone())).await {
-            Err(error) if error.is_not_found() => Ok(SchemaPermit::refused(refusal)),
+        let subject = match allowed.strategy {
+            SubjectStrategy::TopicName | SubjectStrategy::TopicNameOrTopicRecordName => {
+                format!("the subject '{}'", allowed.of_topic)
+            }
+            SubjectStrategy::TopicRecordName => {
+                format!("the subject '{}-<record name>'", own_name(self.topic))
+            }
+            SubjectStrategy::RecordName => "the name of the record's type".to_owned(),
+        };
+        // The deletion comes first, because `ottla doctor` sees only the beginning of a reason.
+        let refusal = |deletion: Option<&str>| {
+            let deletion = deletion.map(|words| format!("{words}, and ")).unwrap_or_default();
+            format!("schema {name} {deletion}is not registered under {subject}")
+        };
+        match self.decide(key, allowed, refusal).await {
+            Err(error) if error.is_not_found() => {
+                let deletion =
+                    Some(DeletedSchema::PERMANENT).filter(|words| error.message.contains(words));
+                Ok(SchemaPermit::refused(refusal(deletion)))
+            }
             Err(error) if error.kind == RegistryErrorKind::InvalidSchema => {
                 Ok(SchemaPermit::refused(format!("schema {name} cannot be used: {error}")))
             }
@@ -128,23 +185,32 @@ impl PermitLookUp<'_> {
         }
     }
 
-    /// Adds the records that the schema's versions cover to `permit`.
+    /// The records that the schema's versions cover. `refusal` words the reason for all others.
     async fn decide(
         &self,
         key: SchemaKey,
-        subject: &SubjectName,
-        mut permit: SchemaPermit,
+        allowed: AllowedSubjects<'_>,
+        refusal: impl Fn(Option<&str>) -> String,
     ) -> RegistryResult<SchemaPermit> {
-        let found = self.find(key, subject).await?;
+        let found = self.find(key, allowed.of_topic).await?;
         let current = match self.freshness {
             Freshness::Cached => None,
             Freshness::Current => Some(self.call.uses(&found).await?),
         };
-        let live = current.as_ref().unwrap_or(&found.uses).iter().filter(|used| !used.is_deleted);
-        permit.covers_all_records = live.clone().any(|used| used.subject == *subject);
+        let uses = current.as_ref().unwrap_or(&found.uses);
+        let topic = own_name(self.topic);
+        let is_allowed = |subject| {
+            allowed.covers_all_records(subject) || allowed.record_name(subject, topic).is_some()
+        };
+        let is_deleted = uses.iter().any(|used| is_allowed(&used.subject))
+            && uses.iter().all(|used| used.is_deleted || !is_allowed(&used.subject));
+        let mut permit = SchemaPermit::refused(refusal(is_deleted.then_some(DeletedSchema::SOFT)));
+        let live = uses.iter().filter(|used| !used.is_deleted);
+        permit.covers_all_records =
+            live.clone().any(|used| allowed.covers_all_records(&used.subject));
         if !permit.covers_all_records {
-            let names = live.filter_map(|used| used.subject.record_name_in(own_name(self.topic)));
-            permit.record_names = names.map(str::to_owned).collect();
+            let names = live.filter_map(|used| allowed.record_name(&used.subject, topic));
+            permit.record_names = names.collect();
         }
         let is_full = self.topic.settings.schema_validation == SchemaValidation::Full;
         if permit.covers_all_records && is_full || !permit.record_names.is_empty() {

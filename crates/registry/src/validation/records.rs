@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use ottla_control_api::topic_configs::SchemaValidation;
+use ottla_control_api::topic_configs::{SchemaChecks, SchemaValidation};
 use ottla_schemas::framing::{self, RecordPart};
 use ottla_service::{BatchRejection, ServiceError, ServiceErrorKind, TopicBatches};
 use ottla_wire::decompress::Scratch;
@@ -19,7 +19,9 @@ use super::permit::{SchemaClaim, SchemaPermit};
 #[derive(Clone)]
 pub struct ValidationScan {
     pub batches: Arc<TopicBatches>,
-    pub checks_keys: bool,
+    pub checks: SchemaChecks,
+    /// Whether `<topic>-key` has a live version.
+    pub has_key_subject: bool,
     pub scope: ClaimScope,
 }
 
@@ -139,7 +141,7 @@ impl ValidationScan {
             .map_err(|error| fault(&format_args!("it does not fit its schema: {error}")))
     }
 
-    /// The key and the value. A tombstone has neither checked, so it can delete a key of any form.
+    /// The key and the value. Unless a config demands the check of keys, a tombstone can delete a key of any form.
     fn checked_data<'a>(
         &self,
         record: &'a FetchedRecord<'a>,
@@ -148,9 +150,15 @@ impl ValidationScan {
             let header = record.headers.iter().rfind(|(name, _)| *name == side.schema_header());
             FramedData { side, data, header: header.and_then(|(_, value)| *value) }
         };
-        let key = record.key.filter(|_| self.checks_keys && record.value.is_some());
+        let key = record.key.filter(|_| {
+            self.checks.checks_all_keys
+                || (self.checks.checks_keys_with_subject
+                    && self.has_key_subject
+                    && record.value.is_some())
+        });
         let key = key.map(|data| framed(RecordPart::Key, data));
-        let value = record.value.map(|data| framed(RecordPart::Value, data));
+        let value = record.value.filter(|_| self.checks.checks_values);
+        let value = value.map(|data| framed(RecordPart::Value, data));
         key.into_iter().chain(value)
     }
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{
     self, DECOMPRESSED_MAX, GROWTH_MAX, GrowthPolicy, LINGER, POLICIES_FROM, REPLICAS,
-    REPLICAS_DECLARED, SCHEMA_VALIDATION, STORAGE_CLASS, SchemaValidation, StoragePolicy, TAG,
-    TAG_PREFIX, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
+    REPLICAS_DECLARED, SCHEMA_SETTINGS_FROM, SCHEMA_VALIDATION, STORAGE_CLASS, SchemaChecks,
+    SchemaValidation, StoragePolicy, TAG, TAG_PREFIX, TopicConfig, TopicDefaults, WRITE_CLASS,
+    WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ClusterTopic, MirrorConfigs};
@@ -179,6 +180,14 @@ pub(crate) async fn check_level(
             "{SCHEMA_VALIDATION} needs feature level {}: run `ottla cluster upgrade finalize`",
             DOCUMENTS_FROM.0
         );
+        return Err(ServiceError::new(Kind::InvalidConfig, message));
+    }
+    if let Some(name) = SchemaChecks::confluent_config_in_effect(configs)
+        && !has_level(context, SCHEMA_SETTINGS_FROM).await?
+    {
+        let level = SCHEMA_SETTINGS_FROM.0;
+        let message =
+            format!("{name} needs feature level {level}: run `ottla cluster upgrade finalize`");
         return Err(ServiceError::new(Kind::InvalidConfig, message));
     }
     let is_long = topic_configs::bytes(configs) > CONFIGS_BYTES_MAX

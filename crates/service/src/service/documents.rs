@@ -19,7 +19,7 @@ use ottla_format::command::{
 };
 use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::state::DocumentEntry;
-use ottla_model::AppliedIndex;
+use ottla_model::{AppliedIndex, FeatureLevel};
 use tokio::time::Instant;
 
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
@@ -58,6 +58,11 @@ impl Service {
         let broker = TransactionBroker { service: self, control: self.control_for(caller) };
         let unfenced = DocumentTransaction::of_job(&*self.context.control, &self.context.random);
         DocumentTransaction { broker: Some(broker), ..unfenced }
+    }
+
+    /// Whether the cluster has reached a feature level, such as one that a field of a document needs.
+    pub async fn has_level(&self, level: FeatureLevel) -> Result<bool, ServiceError> {
+        has_level(&self.context, level).await
     }
 
     /// Waits until a restore would keep a revision of a document.
