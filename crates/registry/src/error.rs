@@ -1,5 +1,6 @@
 //! The errors of the registry, with the codes of Confluent's API.
 
+use ottla_control_api::DeletedSchema;
 use ottla_http_server::HttpError;
 use ottla_schemas::SchemaError;
 use ottla_service::{ServiceError, ServiceErrorKind};
@@ -94,6 +95,11 @@ impl RegistryError {
     pub(crate) fn invalid_schema(reason: impl std::fmt::Display) -> Self {
         RegistryErrorKind::InvalidSchema.saying(format!("Invalid schema: {reason}"))
     }
+}
+
+/// The sentence that ends the error for something that a soft deletion hides.
+pub(crate) fn soft_deleted(version: i32) -> String {
+    format!("Version {version} {}.", DeletedSchema::SOFT)
 }
 
 impl From<SchemaError> for RegistryError {

@@ -35,8 +35,11 @@ pub const REFERENCE_DEPTH_MAX: usize = 100;
 /// The texts of all schemas that one schema refers to.
 pub const REFERENCED_BYTES_MAX: usize = 16 << 20;
 
-/// The metadata and the rule set of a schema together, and the config of a subject.
-pub const ANNOTATION_BYTES_MAX: usize = 256 << 10;
+/// The metadata and the rule set of a schema together. Confluent's registry keeps a version in one record of this size.
+pub const ANNOTATION_BYTES_MAX: usize = 1 << 20;
+
+/// The config of a subject. Every registration reads three.
+pub const CONFIG_BYTES_MAX: usize = 256 << 10;
 
 /// The body of a request: the largest schema with its escapes.
 pub const REQUEST_BYTES_MAX: usize = 8 << 20;
@@ -53,8 +56,14 @@ pub const LISTED_AT_ONCE: usize = 32;
 /// Concurrent lists of subjects or schemas. Each holds all versions of its range.
 pub const LIST_TURNS: usize = 4;
 
-/// The newest versions that a look-up parses to find a schema with another spelling.
-pub const RESPELLED_VERSIONS_MAX: usize = 100;
+/// The newest versions that a look-up reads to find a schema with other annotations or another spelling.
+pub const SEARCHED_VERSIONS_MAX: usize = 1_000;
+
+/// The texts among them that it parses to compare their spellings: about a second of work.
+pub const RESPELLED_BYTES_MAX: usize = 4 << 20;
+
+/// The versions that it parses even beyond that size.
+pub const RESPELLED_VERSIONS_MIN: usize = 100;
 
 /// The reasons in one refusal.
 pub const REASONS_MAX: usize = 50;

@@ -64,6 +64,13 @@ impl RuleSet {
         Ok(())
     }
 
+    /// Whether any rule has a type, such as `ENCRYPT`.
+    pub(crate) fn has_type(&self, wanted: &str) -> bool {
+        let mut rules =
+            self.migration_rules.iter().chain(&self.domain_rules).chain(&self.encoding_rules);
+        rules.any(|rule| rule.fields.get("type").is_some_and(|own| own == wanted))
+    }
+
     /// A rule of a later layer replaces one with its name. `None` if the result is empty.
     pub(crate) fn merged(layers: [Option<&Self>; 3]) -> Option<Self> {
         let mut merged = Self::default();

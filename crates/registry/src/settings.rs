@@ -1,11 +1,12 @@
 //! The config and the mode of a subject or a context.
 
+use ottla_schemas::CompatibilityPolicy;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::content::{SchemaMetadata, json_of};
 use crate::error::{RegistryErrorKind, RegistryResult};
-use crate::limits::ANNOTATION_BYTES_MAX;
+use crate::limits::CONFIG_BYTES_MAX;
 use crate::rule_set::RuleSet;
 use crate::subject::SubjectName;
 
@@ -127,15 +128,18 @@ pub struct SubjectConfig {
     /// Whether a new schema must pass the strict checks, such as of Avro's defaults. True if it is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_new_schemas: Option<bool>,
-    /// Stored for clients.
+    /// Whether the names in the property `confluent:reserved` are refused as fields, and must stay reserved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
-    /// Stored for clients.
+    /// Whether the names and modes of new rules are checked. True if it is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_rules: Option<bool>,
     /// The changes that are accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_level: Option<CompatibilityLevel>,
+    /// `STRICT`, the default, or `LENIENT`, under which a JSON Schema may gain and lose optional properties.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<String>,
     /// A property of the metadata. Only versions with the same value of it are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_group: Option<String>,
@@ -154,6 +158,44 @@ pub struct SubjectConfig {
 }
 
 impl SubjectConfig {
+    /// The names of its fields in JSON.
+    pub(crate) const FIELDS: [&str; 12] = [
+        "alias",
+        "normalize",
+        "validateNewSchemas",
+        "validateFields",
+        "validateRules",
+        "compatibilityLevel",
+        "compatibilityPolicy",
+        "compatibilityGroup",
+        "defaultMetadata",
+        "overrideMetadata",
+        "defaultRuleSet",
+        "overrideRuleSet",
+    ];
+
+    /// This config without some of its [`Self::FIELDS`].
+    pub(crate) fn without(mut self, names: &[&str]) -> Self {
+        for name in names {
+            match *name {
+                "alias" => self.alias = None,
+                "normalize" => self.normalize = None,
+                "validateNewSchemas" => self.validate_new_schemas = None,
+                "validateFields" => self.validate_fields = None,
+                "validateRules" => self.validate_rules = None,
+                "compatibilityLevel" => self.compatibility_level = None,
+                "compatibilityPolicy" => self.compatibility_policy = None,
+                "compatibilityGroup" => self.compatibility_group = None,
+                "defaultMetadata" => self.default_metadata = None,
+                "overrideMetadata" => self.override_metadata = None,
+                "defaultRuleSet" => self.default_rule_set = None,
+                "overrideRuleSet" => self.override_rule_set = None,
+                _ => unreachable!("{name} is one of the fields"),
+            }
+        }
+        self
+    }
+
     /// This config, with the fields of `base` where it has none.
     pub(crate) fn over(self, base: Self) -> Self {
         Self {
@@ -163,6 +205,7 @@ impl SubjectConfig {
             validate_fields: self.validate_fields.or(base.validate_fields),
             validate_rules: self.validate_rules.or(base.validate_rules),
             compatibility_level: self.compatibility_level.or(base.compatibility_level),
+            compatibility_policy: self.compatibility_policy.or(base.compatibility_policy),
             compatibility_group: self.compatibility_group.or(base.compatibility_group),
             default_metadata: self.default_metadata.or(base.default_metadata),
             override_metadata: self.override_metadata.or(base.override_metadata),
@@ -176,13 +219,33 @@ impl SubjectConfig {
         self.compatibility_level.unwrap_or_default()
     }
 
+    /// The policy that applies if this is the whole config.
+    pub(crate) fn policy(&self) -> CompatibilityPolicy {
+        self.compatibility_policy.as_deref().and_then(policy_named).unwrap_or_default()
+    }
+
+    pub(crate) fn check_rule_sets(&self) -> RegistryResult<()> {
+        self.default_rule_set.iter().chain(&self.override_rule_set).try_for_each(RuleSet::check)
+    }
+
     pub(crate) fn check(&self) -> RegistryResult<()> {
-        self.default_rule_set.iter().chain(&self.override_rule_set).try_for_each(RuleSet::check)?;
+        if self.compatibility_policy.as_deref().is_some_and(|name| policy_named(name).is_none()) {
+            let text = "Invalid compatibility policy. Valid values are STRICT and LENIENT";
+            return Err(RegistryErrorKind::InvalidConfig.saying(text));
+        }
         self.alias.as_deref().map(SubjectName::parse).transpose()?;
-        if json_of(self).len() > ANNOTATION_BYTES_MAX {
-            let text = format!("a config has at most {ANNOTATION_BYTES_MAX} bytes");
+        if json_of(self).len() > CONFIG_BYTES_MAX {
+            let text = format!("a config has at most {CONFIG_BYTES_MAX} bytes");
             return Err(RegistryErrorKind::InvalidConfig.saying(text));
         }
         Ok(())
+    }
+}
+
+fn policy_named(name: &str) -> Option<CompatibilityPolicy> {
+    match name.to_ascii_uppercase().as_str() {
+        "STRICT" => Some(CompatibilityPolicy::Strict),
+        "LENIENT" => Some(CompatibilityPolicy::Lenient),
+        _ => None,
     }
 }

@@ -29,7 +29,7 @@ pub struct NewSchema {
     pub metadata: Option<SchemaMetadata>,
     /// By default that of the latest version.
     pub rule_set: Option<RuleSet>,
-    /// The version that it must get.
+    /// The version that it must get, or -1 if it must be the latest. A new version then has it in `confluent:version`.
     pub version: Option<i32>,
     /// Its id, in the mode IMPORT.
     pub id: Option<i32>,
@@ -43,6 +43,9 @@ pub struct NewSchema {
     /// Must be empty too.
     #[serde(default, deserialize_with = "or_default")]
     pub schema_tags_to_remove: Vec<serde_json::Value>,
+    /// Refused if the latest version has tags in its text, for the same reason.
+    #[serde(default, deserialize_with = "or_default")]
+    pub propagate_schema_tags: bool,
 }
 
 impl NewSchema {
@@ -66,7 +69,16 @@ impl NewSchema {
         self.id.filter(|id| *id >= 0)
     }
 
-    /// Clients send 0 or -1 for the next version.
+    /// Whether only the latest version may answer a registration.
+    pub(crate) fn must_be_latest(&self) -> bool {
+        self.version == Some(-1)
+    }
+
+    pub(crate) fn names_version(&self) -> bool {
+        self.must_be_latest() || self.wanted_version().is_some()
+    }
+
+    /// Clients send 0 for any version.
     pub(crate) fn wanted_version(&self) -> Option<i32> {
         self.version.filter(|version| *version > 0)
     }
@@ -91,6 +103,9 @@ pub struct SubjectVersion {
     pub ts: i64,
     /// Whether it is soft-deleted.
     pub deleted: bool,
+    /// The aliases of its subject, in a list that has asked for them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aliases: Option<Vec<String>>,
 }
 
 /// A schema that was found by its id or its GUID.

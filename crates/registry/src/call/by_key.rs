@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_control_api::DeletedSchema;
 use ottla_model::AclOperation;
 use ottla_schemas::SchemaKey;
 use ottla_service::TopicKey;
@@ -147,10 +148,18 @@ impl RegistryCall<'_> {
         candidates.sort_by_cached_key(|found| {
             (self.shown_use(found, None).is_none(), !has_name(found), found.context != *context)
         });
-        let found = candidates.into_iter().next().map(Arc::new);
-        found.ok_or_else(|| {
-            RegistryErrorKind::UnknownSchema.saying(format!("Schema {name} not found"))
-        })
+        if let Some(found) = candidates.into_iter().next() {
+            return Ok(Arc::new(found));
+        }
+        // A permanent deletion leaves no trace, but no id above the last one has existed.
+        let may_have_existed = match key {
+            SchemaKey::Guid(_) => true,
+            SchemaKey::Id(id) => (1..=self.last_id(context).await?).contains(&id.into()),
+        };
+        Err(RegistryErrorKind::UnknownSchema.saying(match may_have_existed {
+            true => format!("Schema {name} not found: it {}", DeletedSchema::PERMANENT),
+            false => format!("Schema {name} not found"),
+        }))
     }
 
     async fn read_id(

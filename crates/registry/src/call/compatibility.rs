@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_model::AclOperation;
-use ottla_schemas::{Schema, SchemaError, WorkBudget};
+use ottla_schemas::{CompatibilityPolicy, Schema, SchemaError, WorkBudget};
 
-use super::look_up::{LookUpOptions, SchemaCandidate};
+use super::candidate::SchemaCandidate;
+use super::look_up::LookUpOptions;
 use super::read::select;
 use super::{ChangeAttempts, RegisterOptions, RegistryCall};
-use crate::error::{RegistryError, RegistryResult};
+use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::{CHANGE_TIME_MAX, REASONS_MAX};
 use crate::settings::{CompatibilityLevel, SubjectConfig};
 use crate::store::RegistryTransaction;
@@ -20,8 +21,18 @@ use crate::version::{NewSchema, VersionSelector, Visibility};
 /// The comparisons of one request. A repetition after a conflict skips those that have passed.
 pub(super) struct CompatibilityCheck<'a> {
     pub attempts: ChangeAttempts<'a>,
-    /// The digest of the candidate, the level, and the id of the version.
-    passed: BTreeSet<(uuid::Uuid, &'static str, i32)>,
+    passed: BTreeSet<Comparison>,
+}
+
+/// The inputs of one verdict.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Comparison {
+    /// The digest of the candidate, without the annotations, which change with the number of its version.
+    candidate: uuid::Uuid,
+    level: &'static str,
+    is_lenient: bool,
+    /// The id of the version.
+    id: i32,
 }
 
 impl RegistryCall<'_> {
@@ -49,7 +60,7 @@ impl RegistryCall<'_> {
         let config = transaction.settings(&subject).await?.config;
         let options = LookUpOptions { normalize: options.normalize, visibility: Visibility::Live };
         let mut candidate = self.candidate(&mut transaction, &subject, &schema, options).await?;
-        candidate.check_strictly(&config)?;
+        candidate.check_as_new(&schema, &config)?;
         self.annotate(&mut transaction, &mut candidate, &schema, versions.last(), &config).await?;
         let mut check = self.compatibility_check();
         self.incompatibilities(&mut transaction, &mut check, &candidate, &versions, &config).await
@@ -69,7 +80,15 @@ impl RegistryCall<'_> {
         config: &SubjectConfig,
     ) -> RegistryResult<Vec<String>> {
         let level = config.level();
-        let digest = candidate.content.digest();
+        let policy = config.policy();
+        if config.validate_fields == Some(true) {
+            let conflicts = self.reserved_field_conflicts(transaction, candidate, versions.last());
+            let conflicts = Box::pin(conflicts).await?;
+            if !conflicts.is_empty() {
+                return Ok(conflicts);
+            }
+        }
+        let digest = candidate.content.digest_without_annotations();
         for version in versions.iter().rev().filter(|_| level != CompatibilityLevel::None) {
             if check.attempts.is_late() {
                 return Err(RegistryError::invalid_schema(format!(
@@ -83,12 +102,24 @@ impl RegistryCall<'_> {
                     continue;
                 }
             }
-            let comparison = (digest, level.name(), version.value.id);
+            let comparison = Comparison {
+                candidate: digest,
+                level: level.name(),
+                is_lenient: policy == CompatibilityPolicy::Lenient,
+                id: version.value.id,
+            };
             if !check.passed.contains(&comparison) {
-                let new = Arc::clone(&candidate.parsed);
-                let old = self.parsed_version(version).await?;
+                let new = Arc::clone(candidate.parsed()?);
                 let number = version.number;
-                let compare = move || compare(&new, &old, number, level);
+                let old = match self.parsed_version(version).await {
+                    Err(error) if error.kind == RegistryErrorKind::InvalidSchema => {
+                        return Ok(vec![format!(
+                            "version {number} was imported as text, and cannot be compared: delete it, or use the level NONE ({error})"
+                        )]);
+                    }
+                    old => old?,
+                };
+                let compare = move || compare(&new, &old, number, level, policy);
                 let reasons = self.service().work_for(self.caller, compare).await?;
                 if !reasons.is_empty() {
                     return Ok(reasons);
@@ -108,6 +139,7 @@ fn compare(
     old: &Schema,
     version: i32,
     level: CompatibilityLevel,
+    policy: CompatibilityPolicy,
 ) -> Result<Vec<String>, SchemaError> {
     let level_name = level.name();
     if new.format() != old.format() {
@@ -119,14 +151,14 @@ fn compare(
     let budget = &mut WorkBudget::for_schema();
     let mut reasons = Vec::new();
     if level.is_backward() {
-        reasons.extend(new.incompatibilities(old, budget)?.iter().map(|found| {
+        reasons.extend(new.incompatibilities_under(policy, old, budget)?.iter().map(|found| {
             format!(
                 "the new schema cannot read the data of version {version} ({level_name}): {found}"
             )
         }));
     }
     if level.is_forward() {
-        reasons.extend(old.incompatibilities(new, budget)?.iter().map(|found| {
+        reasons.extend(old.incompatibilities_under(policy, new, budget)?.iter().map(|found| {
             format!(
                 "version {version} cannot read the data of the new schema ({level_name}): {found}"
             )

@@ -1,6 +1,7 @@
 //! Registers a schema with the id, the version and the GUID that it has in another registry.
 //!
 //! An import overwrites nothing, and can be repeated. It is not compared with other versions, and inherits no annotations.
+//! It skips the checks of new schemas. A text that only the other registry parses is stored as it is.
 
 use ottla_env::compiled_once;
 use ottla_model::AclOperation;
@@ -8,7 +9,9 @@ use uuid::Uuid;
 
 use super::RegistryCall;
 use super::look_up::LookUpOptions;
-use super::register::{PlannedId, PlannedVersion, context_ids, next_version, reserve_id};
+use super::register::{
+    PlannedId, PlannedVersion, RegisterOptions, context_ids, next_version, reserve_id,
+};
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::IDS_SKIPPED;
 use crate::store::RegistryTransaction;
@@ -75,7 +78,10 @@ impl RegistryCall<'_> {
         loop {
             let transaction = &mut self.begin();
             let versions = transaction.versions(subject).await?;
-            match Box::pin(self.try_to_import(transaction, subject, request, &versions)).await? {
+            let options = RegisterOptions::default();
+            match Box::pin(self.try_to_import(transaction, subject, request, &versions, options))
+                .await?
+            {
                 Some(version) => return Ok(version),
                 None => attempts.after_conflict().await?,
             }
@@ -89,15 +95,21 @@ impl RegistryCall<'_> {
         subject: &SubjectName,
         request: &NewSchema,
         versions: &[StoredVersion],
+        RegisterOptions { normalize }: RegisterOptions,
     ) -> RegistryResult<Option<SubjectVersion>> {
         self.require_on_cluster(AclOperation::Alter)?;
         let id = request.wanted_id().expect("an import has an id");
+        let stored = transaction.schema(&SchemaPlace { context: subject.parent(), id }).await?;
         let options = LookUpOptions { normalize: false, visibility: Visibility::All };
-        let content = self.candidate(transaction, subject, request, options).await?.content;
+        let mut content = self.candidate(transaction, subject, request, options).await?.content;
+        if normalize && stored.as_ref().is_none_or(|stored| stored.content != content) {
+            let options = LookUpOptions { normalize, ..options };
+            content =
+                Box::pin(self.candidate(transaction, subject, request, options)).await?.content;
+        }
         let guid = request.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::try_parse);
         let guid =
             guid.transpose().map_err(|_| RegistryError::invalid_schema("guid is no UUID"))?;
-        let stored = transaction.schema(&SchemaPlace { context: subject.parent(), id }).await?;
         let (planned_id, schema) = match stored {
             Some(stored)
                 if stored.content == content && guid.is_none_or(|guid| guid == stored.guid) =>

@@ -1,7 +1,11 @@
 //! Finds the version of a subject that has a schema.
 //!
-//! An equal content is found by its digest. Beyond that, a request without annotations finds a version that has some:
-//! serializers send only the schema. A normalized request and a Protobuf descriptor also find another spelling.
+//! An equal content is found by its digest. Beyond that, the newest versions are searched, and an equal text wins:
+//!
+//! * A request without annotations finds a version that has some: serializers send only the schema.
+//! * `confluent:version` counts only if the request has it.
+//! * A request without references finds a version that has some: serializers inline those of Avro.
+//! * Another spelling is found, as [`Schema::comparable_text`] defines it.
 
 use std::sync::Arc;
 
@@ -9,11 +13,13 @@ use ottla_model::AclOperation;
 use ottla_schemas::{Schema, SchemaFormat};
 
 use super::RegistryCall;
-use crate::content::{SchemaContent, SchemaMetadata, json_of};
-use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
-use crate::limits::{ANNOTATION_BYTES_MAX, RESPELLED_VERSIONS_MAX};
-use crate::rule_set::RuleSet;
-use crate::settings::SubjectConfig;
+use super::candidate::SchemaCandidate;
+use super::read::no_live_version;
+use crate::content::{SchemaContent, SchemaMetadata, VERSION_PROPERTY};
+use crate::error::{RegistryErrorKind, RegistryResult, soft_deleted};
+use crate::limits::{
+    LISTED_AT_ONCE, RESPELLED_BYTES_MAX, RESPELLED_VERSIONS_MIN, SEARCHED_VERSIONS_MAX,
+};
 use crate::store::RegistryTransaction;
 use crate::store::values::{SchemaPlace, StoredSchema, StoredVersion};
 use crate::subject::SubjectName;
@@ -28,23 +34,20 @@ pub struct LookUpOptions {
     pub visibility: Visibility,
 }
 
-/// The schema of a request, parsed and in the spelling that would be stored.
-pub(super) struct SchemaCandidate {
-    pub content: SchemaContent,
-    pub parsed: Arc<Schema>,
-    /// Whether the request has neither metadata nor a rule set.
-    is_bare: bool,
-    /// Whether a version with the same normalized text counts as equal.
-    pub ignores_spelling: bool,
+/// The request on whose behalf versions are searched.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SearchPurpose {
+    LookUp,
+    /// It adds a version rather than take one under which its Protobuf records would have other types.
+    Registration,
 }
 
-impl SchemaCandidate {
-    pub fn check_strictly(&self, config: &SubjectConfig) -> RegistryResult<()> {
-        match config.validate_new_schemas {
-            Some(false) => Ok(()),
-            _ => Ok(self.parsed.check_strictly()?),
-        }
-    }
+/// The relation of a stored schema to a candidate, as far as their texts show it.
+enum Likeness {
+    Different,
+    Equal,
+    /// Only parsing decides.
+    Possible,
 }
 
 impl RegistryCall<'_> {
@@ -77,69 +80,32 @@ impl RegistryCall<'_> {
         mut options: LookUpOptions,
     ) -> RegistryResult<SubjectVersion> {
         let mut transaction = self.begin();
-        let mut versions = transaction.versions(subject).await?;
-        versions.retain(|version| options.visibility.shows(version.value.deleted));
+        let all = transaction.versions(subject).await?;
+        let (mut versions, hidden): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|version| options.visibility.shows(version.value.deleted));
         if versions.is_empty() {
-            return Err(RegistryError::unknown_subject(subject));
+            return Err(no_live_version(subject, &hidden));
         }
         options.normalize |= transaction.settings(subject).await?.config.normalize == Some(true);
         // A soft-deleted version may refer to another.
         options.visibility = Visibility::All;
         let mut candidate = self.candidate(&mut transaction, subject, schema, options).await?;
-        candidate.ignores_spelling |= candidate.content.format == SchemaFormat::Protobuf;
+        candidate.normalizes |= candidate.content.format == SchemaFormat::Protobuf;
         versions.retain(|version| {
             schema.wanted_version().is_none_or(|wanted| wanted == version.number)
         });
-        let found = self.find(&mut transaction, &versions, &candidate).await?;
-        found.ok_or_else(|| RegistryErrorKind::UnknownSchema.saying("Schema not found"))
-    }
-
-    /// Parses a request. `options.visibility` applies to its references.
-    pub(super) async fn candidate(
-        &self,
-        transaction: &mut RegistryTransaction<'_>,
-        subject: &SubjectName,
-        schema: &NewSchema,
-        options: LookUpOptions,
-    ) -> RegistryResult<SchemaCandidate> {
-        let text = schema.schema.clone().filter(|text| !text.trim().is_empty());
-        if !schema.schema_tags_to_add.is_empty() || !schema.schema_tags_to_remove.is_empty() {
-            let text =
-                "this registry does not edit tags: write them into the schema or its metadata";
-            return Err(RegistryError::invalid_schema(text));
+        let found =
+            self.find(&mut transaction, &versions, &candidate, SearchPurpose::LookUp).await?;
+        if let Some(found) = found {
+            return Ok(found);
         }
-        schema.rule_set.iter().try_for_each(RuleSet::check)?;
-        let mut content = SchemaContent {
-            format: schema.format()?,
-            references: schema.references.clone(),
-            metadata: SchemaMetadata::merged([None, schema.metadata.as_ref(), None]),
-            rule_set: RuleSet::merged([None, schema.rule_set.as_ref(), None]),
-            text: text.ok_or_else(|| RegistryError::invalid_schema("the field schema is empty"))?,
-        };
-        check_annotations(&content)?;
-        self.pin_references(transaction, subject, &mut content.references).await?;
-        let parsed =
-            Arc::new(self.parse(transaction, subject, &content, options.visibility).await?);
-        let is_descriptor = content.format == SchemaFormat::Protobuf && is_base64(&content.text);
-        content.text = match options.normalize {
-            true => self.normalized(&parsed).await,
-            false => parsed.text().to_owned(),
-        };
-        if options.normalize {
-            content.references.sort_by(|left, right| left.name.cmp(&right.name));
-        }
-        let is_bare = schema.metadata.is_none() && schema.rule_set.is_none();
-        Ok(SchemaCandidate {
-            content,
-            parsed,
-            is_bare,
-            ignores_spelling: options.normalize || is_descriptor,
-        })
-    }
-
-    async fn normalized(&self, schema: &Arc<Schema>) -> String {
-        let schema = Arc::clone(schema);
-        self.service().work_for(self.caller, move || schema.normalized_text()).await
+        candidate.parsed()?;
+        let deleted: Vec<_> = hidden.into_iter().filter(|version| !version.is_live()).collect();
+        let search = self.search_in(&mut transaction, &deleted, &candidate, SearchPurpose::LookUp);
+        let hint =
+            Box::pin(search).await?.map(|version| format!(". {}", soft_deleted(version.number)));
+        Err(RegistryErrorKind::UnknownSchema
+            .saying(format!("Schema not found{}", hint.unwrap_or_default())))
     }
 
     /// The newest of these versions that has the schema, once the archive has it.
@@ -148,59 +114,118 @@ impl RegistryCall<'_> {
         transaction: &mut RegistryTransaction<'_>,
         versions: &[StoredVersion],
         candidate: &SchemaCandidate,
+        purpose: SearchPurpose,
     ) -> RegistryResult<Option<SubjectVersion>> {
-        let Some(any) = versions.first() else { return Ok(None) };
-        let equal = equal_schemas(transaction, &any.subject, &candidate.content).await?;
-        let is_equal =
-            |version: &&StoredVersion| equal.iter().any(|(id, _)| *id == version.value.id);
-        let found = match versions.iter().rfind(is_equal) {
-            Some(version) => Some(version),
-            None => self.find_equivalent(transaction, versions, candidate).await?,
-        };
+        let found = Box::pin(self.search_in(transaction, versions, candidate, purpose)).await?;
         let Some(version) = found else { return Ok(None) };
         self.confirm(transaction, version.revision).await?;
         Ok(Some(version.with(transaction.schema_of(version).await?)))
     }
 
-    async fn find_equivalent<'v>(
+    async fn search_in<'v>(
         &self,
         transaction: &mut RegistryTransaction<'_>,
         versions: &'v [StoredVersion],
         candidate: &SchemaCandidate,
+        purpose: SearchPurpose,
     ) -> RegistryResult<Option<&'v StoredVersion>> {
-        let wanted = &candidate.content;
-        let normalized = match candidate.ignores_spelling {
-            true => Some(self.normalized(&candidate.parsed).await),
-            false if candidate.is_bare => None,
-            false => return Ok(None),
-        };
-        let newest = &versions[versions.len().saturating_sub(RESPELLED_VERSIONS_MAX)..];
-        for part in newest.rchunks(16) {
+        let Some(any) = versions.first() else { return Ok(None) };
+        let equal = equal_schemas(transaction, &any.subject, &candidate.content).await?;
+        let is_equal =
+            |version: &&StoredVersion| equal.iter().any(|(id, _)| *id == version.value.id);
+        if let Some(version) = versions.iter().rfind(is_equal) {
+            return Ok(Some(version));
+        }
+        let mut possible = Vec::new();
+        let mut possible_bytes = 0;
+        let newest = &versions[versions.len().saturating_sub(SEARCHED_VERSIONS_MAX)..];
+        for part in newest.rchunks(LISTED_AT_ONCE) {
             let places: Vec<SchemaPlace> = part.iter().map(StoredVersion::schema).collect();
-            for (version, stored) in part.iter().zip(transaction.schemas(&places).await?).rev() {
-                let stored = stored.content;
-                let has_annotations = candidate.is_bare
-                    || (stored.metadata == wanted.metadata && stored.rule_set == wanted.rule_set);
-                let has_references = stored.references.len() == wanted.references.len()
-                    && wanted
-                        .references
-                        .iter()
-                        .all(|reference| stored.references.contains(reference));
-                if stored.format != wanted.format || !has_annotations || !has_references {
-                    continue;
+            // A schema never changes, so these reads need not be conditions of the caller's commit.
+            let schemas = self.begin().schemas(&places).await?;
+            for (version, stored) in part.iter().zip(schemas).rev() {
+                match likeness(candidate, &stored.content, version.number) {
+                    Likeness::Different => {}
+                    Likeness::Equal => return Ok(Some(version)),
+                    Likeness::Possible => {
+                        possible_bytes += stored.content.text.len();
+                        let has_room = possible.len() < RESPELLED_VERSIONS_MIN
+                            || possible_bytes <= RESPELLED_BYTES_MAX;
+                        possible.extend(has_room.then_some(version));
+                    }
                 }
-                if stored.text == wanted.text {
-                    return Ok(Some(version));
-                }
-                if let Some(normalized) = &normalized
-                    && *normalized == self.normalized(&self.parsed_version(version).await?).await
-                {
-                    return Ok(Some(version));
-                }
+            }
+        }
+        self.first_spelling(possible, candidate, purpose).await
+    }
+
+    /// The first of these versions that is another spelling of the candidate.
+    async fn first_spelling<'v>(
+        &self,
+        versions: Vec<&'v StoredVersion>,
+        candidate: &SchemaCandidate,
+        purpose: SearchPurpose,
+    ) -> RegistryResult<Option<&'v StoredVersion>> {
+        if versions.is_empty() {
+            return Ok(None);
+        }
+        let normalizes = candidate.normalizes;
+        let sent: &Arc<Schema> = candidate.parsed()?;
+        let printed = Arc::clone(sent);
+        let print = move || Arc::<str>::from(printed.comparable_text(normalizes));
+        let wanted = self.service().work_for(self.caller, print).await;
+        for version in versions {
+            let stored = match self.parsed_version(version).await {
+                // It was imported as text.
+                Err(error) if error.kind == RegistryErrorKind::InvalidSchema => continue,
+                stored => stored?,
+            };
+            let sent = Arc::clone(sent);
+            let wanted = Arc::clone(&wanted);
+            let compare = move || {
+                stored.comparable_text(normalizes) == *wanted
+                    && (purpose == SearchPurpose::LookUp || sent.is_read_by(&stored))
+            };
+            if self.service().work_for(self.caller, compare).await {
+                return Ok(Some(version));
             }
         }
         Ok(None)
     }
+}
+
+fn likeness(candidate: &SchemaCandidate, stored: &SchemaContent, number: i32) -> Likeness {
+    let wanted = &candidate.content;
+    if stored.format != wanted.format || !has_annotations(candidate, stored, number) {
+        return Likeness::Different;
+    }
+    let has_references = stored.references.len() == wanted.references.len()
+        && wanted.references.iter().all(|reference| stored.references.contains(reference));
+    if has_references && stored.text == wanted.text {
+        return Likeness::Equal;
+    }
+    let is_possible = candidate.parsed().is_ok_and(|parsed| match has_references {
+        true => candidate.normalizes || parsed.may_have_text(&stored.text),
+        false => wanted.references.is_empty() && wanted.format == SchemaFormat::Avro,
+    });
+    if is_possible { Likeness::Possible } else { Likeness::Different }
+}
+
+fn has_annotations(candidate: &SchemaCandidate, stored: &SchemaContent, number: i32) -> bool {
+    if candidate.is_bare {
+        return true;
+    }
+    let wanted = &candidate.content;
+    let has_version = |stated: &str| match stored.property(VERSION_PROPERTY) {
+        Some(property) => property == stated,
+        None => number.to_string() == stated,
+    };
+    stored.rule_set == wanted.rule_set
+        && SchemaMetadata::are_equal_but_for_version(
+            stored.metadata.as_ref(),
+            wanted.metadata.as_ref(),
+        )
+        && candidate.stated_version.as_deref().is_none_or(has_version)
 }
 
 /// The schemas of a context with this content, by id. Only imports make more than one.
@@ -214,19 +239,4 @@ pub(super) async fn equal_schemas(
     let schemas = transaction.schemas(&places).await?;
     let by_id = places.iter().map(|place| place.id).zip(schemas);
     Ok(by_id.filter(|(_, schema)| schema.content == *content).collect())
-}
-
-pub(super) fn check_annotations(content: &SchemaContent) -> RegistryResult<()> {
-    let bytes = json_of(&content.metadata).len() + json_of(&content.rule_set).len();
-    if bytes.max(json_of(&content.references).len()) > ANNOTATION_BYTES_MAX {
-        return Err(RegistryError::invalid_schema(format!(
-            "its metadata with its rule set, and its list of references, may each have {ANNOTATION_BYTES_MAX} bytes"
-        )));
-    }
-    Ok(())
-}
-
-/// The text of a `.proto` file has spaces or semicolons.
-fn is_base64(text: &str) -> bool {
-    text.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
 }

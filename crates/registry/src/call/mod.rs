@@ -7,14 +7,17 @@
 //! still waits.
 
 mod by_key;
+mod candidate;
 mod compatibility;
 mod delete;
 mod for_jobs;
 mod import;
+mod listing;
 mod look_up;
 mod parse;
 mod read;
 mod register;
+mod reserved_fields;
 mod rights;
 mod settings;
 
@@ -30,9 +33,10 @@ use tokio::time::Instant;
 
 pub use self::delete::SchemaDeletion;
 pub use self::for_jobs::{SchemaReader, schema_of_record};
+pub use self::listing::SchemaListing;
+pub(crate) use self::listing::SchemaSearch;
 pub use self::look_up::LookUpOptions;
 pub use self::parse::IdContext;
-pub use self::read::SchemaListing;
 pub use self::register::RegisterOptions;
 pub use self::settings::SettingSource;
 use crate::cache::SchemaCache;

@@ -53,8 +53,10 @@ impl RegistryCall<'_> {
         }
         let mut transaction = self.begin();
         let stored = transaction.schemas(std::slice::from_ref(place)).await?.remove(0);
-        let parsed = self.parse(&mut transaction, &place.context, &stored.content, Visibility::All);
-        let schema = Arc::new(Box::pin(parsed).await?);
+        let parse =
+            prepare_parse(&mut transaction, &place.context, &stored.content, Visibility::All);
+        let parse = Box::pin(parse).await?;
+        let schema = Arc::new(self.service().work_for(self.caller, parse).await?);
         let bytes = schema.memory_bytes();
         cache.insert(epoch, |entries| entries.parsed.insert(key, Arc::clone(&schema), bytes));
         Ok(schema)
@@ -93,18 +95,6 @@ impl RegistryCall<'_> {
             }
         }
         Ok(())
-    }
-
-    /// `visibility` applies to the versions that it refers to directly.
-    pub(super) async fn parse(
-        &self,
-        transaction: &mut RegistryTransaction<'_>,
-        subject: &SubjectName,
-        content: &SchemaContent,
-        visibility: Visibility,
-    ) -> RegistryResult<Schema> {
-        let parse = prepare_parse(transaction, subject, content, visibility).await?;
-        Ok(self.service().work_for(self.caller, parse).await?)
     }
 }
 
@@ -174,7 +164,8 @@ pub(super) async fn referenced_subjects(
     Ok(referenced.into_values().map(|target| target.subject).collect())
 }
 
-/// Reads the references of a schema, and returns the work that parses it.
+/// Reads the references of a schema, and returns the work that parses it. `visibility` applies to the versions that it
+/// refers to directly.
 pub(super) async fn prepare_parse(
     transaction: &mut RegistryTransaction<'_>,
     subject: &SubjectName,
@@ -189,7 +180,7 @@ pub(super) async fn prepare_parse(
     Ok(move || Schema::parse(format, &text, &references, &mut WorkBudget::for_schema()))
 }
 
-/// All schemas that one refers to, level by level. Of two references with one name, the nearer counts.
+/// All schemas that one refers to, level by level. Of two references with one name, the nearer or earlier counts.
 async fn read_references(
     transaction: &mut RegistryTransaction<'_>,
     subject: &SubjectName,
@@ -200,9 +191,6 @@ async fn read_references(
     let mut bytes = 0;
     let mut names = BTreeSet::new();
     let mut level = pending(subject, content, &mut names);
-    if level.len() < content.references.len() {
-        return Err(RegistryError::invalid_schema("two references have the same name"));
-    }
     for _ in 0..=REFERENCE_DEPTH_MAX {
         if level.is_empty() {
             return Ok(found);

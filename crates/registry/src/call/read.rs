@@ -5,27 +5,11 @@ use std::collections::BTreeMap;
 use ottla_model::AclOperation;
 
 use super::RegistryCall;
-use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
-use crate::limits::{LISTED_AT_ONCE, LISTED_BYTES_MAX};
+use crate::error::{RegistryError, RegistryErrorKind, RegistryResult, soft_deleted};
 use crate::store::RegistryTransaction;
 use crate::store::values::StoredVersion;
 use crate::subject::{SubjectName, SubjectPrefix};
 use crate::version::{SubjectVersion, VersionSelector, Visibility};
-
-/// The choice of a list of schemas.
-#[derive(Clone, Debug)]
-pub struct SchemaListing {
-    /// The subjects.
-    pub prefix: SubjectPrefix,
-    /// Their versions.
-    pub visibility: Visibility,
-    /// Only the highest of those in each subject.
-    pub is_latest_only: bool,
-    /// The rows that are skipped.
-    pub offset: usize,
-    /// The most rows.
-    pub limit: usize,
-}
 
 impl RegistryCall<'_> {
     /// The subjects, in the order of context and name. A subject is deleted when all of its versions are.
@@ -49,14 +33,26 @@ impl RegistryCall<'_> {
         subject: &SubjectName,
         visibility: Visibility,
     ) -> RegistryResult<Vec<i32>> {
+        let numbers = self.signed_versions(subject, visibility).await?;
+        Ok(numbers.into_iter().map(i32::abs).collect())
+    }
+
+    /// The same, with the numbers of soft-deleted versions negated.
+    pub(crate) async fn signed_versions(
+        &self,
+        subject: &SubjectName,
+        visibility: Visibility,
+    ) -> RegistryResult<Vec<i32>> {
         let subject = self.unaliased(subject).await?;
         self.require(AclOperation::Describe, &subject)?;
         let versions = self.begin().versions(&subject).await?;
         if !versions.iter().any(|version| version.is_live() || visibility != Visibility::Live) {
-            return Err(RegistryError::unknown_subject(&subject));
+            return Err(no_live_version(&subject, &versions));
         }
         let shown = versions.iter().filter(|version| visibility.shows(version.value.deleted));
-        Ok(shown.map(|version| version.number).collect())
+        Ok(shown
+            .map(|version| if version.is_live() { version.number } else { -version.number })
+            .collect())
     }
 
     /// One version. If a subject of the default context lacks it, those of its name in other contexts are searched.
@@ -94,8 +90,8 @@ impl RegistryCall<'_> {
         self.require(AclOperation::Describe, &subject)?;
         let transaction = &mut self.begin();
         let mut versions = transaction.versions(&subject).await?;
-        versions.retain(|version| visibility.shows(version.value.deleted));
         select(&subject, &versions, VersionSelector::Latest, visibility)?;
+        versions.retain(|version| visibility.shows(version.value.deleted));
         for version in versions.iter().rev() {
             let content = transaction.schema_of(version).await?.content;
             if properties.iter().all(|(name, value)| content.property(name) == Some(value)) {
@@ -123,39 +119,6 @@ impl RegistryCall<'_> {
         let live =
             uses.iter().filter_map(|versions| versions.iter().find(|version| version.is_live()));
         Ok(live.map(|version| version.value.id).collect())
-    }
-
-    /// Versions of many subjects with their schemas.
-    pub async fn schemas(&self, listing: &SchemaListing) -> RegistryResult<Vec<SubjectVersion>> {
-        let _turn = self.parts.list_turns.acquire(self.caller.key()).await;
-        let transaction = &mut self.begin();
-        let mut versions = transaction.versions_with_prefix(&listing.prefix).await?;
-        versions.retain(|version| listing.visibility.shows(version.value.deleted));
-        let subjects = versions.chunk_by(|left, right| left.subject == right.subject);
-        let shown = subjects.filter(|versions| self.may_read(&versions[0].subject));
-        let skipped = |versions: &[StoredVersion]| {
-            if listing.is_latest_only { versions.len() - 1 } else { 0 }
-        };
-        let rows = shown.flat_map(|versions| &versions[skipped(versions)..]);
-        let rows: Vec<&StoredVersion> = rows.skip(listing.offset).take(listing.limit).collect();
-        if let Some(newest) = rows.iter().map(|version| version.revision).max() {
-            self.confirm(transaction, newest).await?;
-        }
-        let mut listed = Vec::new();
-        let mut bytes = 0;
-        for part in rows.chunks(LISTED_AT_ONCE) {
-            let places: Vec<_> = part.iter().map(|version| version.schema()).collect();
-            for (version, schema) in part.iter().zip(transaction.schemas(&places).await?) {
-                bytes += schema.json().len();
-                listed.push(version.with(schema));
-            }
-            if bytes > LISTED_BYTES_MAX {
-                return Err(RegistryErrorKind::NotPermitted.saying(format!(
-                    "the list has more than {LISTED_BYTES_MAX} bytes: read it in parts, with offset and limit"
-                )));
-            }
-        }
-        Ok(listed)
     }
 
     /// The contexts. The default one is the first.
@@ -226,11 +189,22 @@ pub(super) fn select<'v>(
     visibility: Visibility,
 ) -> RegistryResult<&'v StoredVersion> {
     let mut shown = versions.iter().filter(|version| visibility.shows(version.value.deleted));
-    let latest =
-        shown.clone().next_back().ok_or_else(|| RegistryError::unknown_subject(subject))?;
+    let latest = shown.clone().next_back().ok_or_else(|| no_live_version(subject, versions))?;
     let VersionSelector::Number(number) = selector else { return Ok(latest) };
     let found = shown.find(|version| version.number == number);
     found.ok_or_else(|| {
-        RegistryErrorKind::UnknownVersion.saying(format!("Version {number} not found."))
+        let is_deleted =
+            versions.iter().any(|version| version.number == number && !version.is_live());
+        let hint = if is_deleted { format!(" {}", soft_deleted(number)) } else { String::new() };
+        RegistryErrorKind::UnknownVersion.saying(format!("Version {number} not found.{hint}"))
     })
+}
+
+/// The error for a subject of which a request sees none of these versions.
+pub(super) fn no_live_version(subject: &SubjectName, versions: &[StoredVersion]) -> RegistryError {
+    let mut error = RegistryError::unknown_subject(subject);
+    if let Some(last) = versions.last().filter(|last| !last.is_live()) {
+        error.message = format!("{} {}", error.message, soft_deleted(last.number));
+    }
+    error
 }

@@ -4,9 +4,10 @@ use ottla_format::limits::DOCUMENT_BYTES_MAX;
 use ottla_model::{AclOperation, AppliedIndex};
 
 use super::RegistryCall;
+use super::candidate::{SchemaCandidate, check_annotations};
 use super::compatibility::CompatibilityCheck;
-use super::look_up::{LookUpOptions, SchemaCandidate, check_annotations, equal_schemas};
-use crate::content::{SchemaContent, SchemaMetadata};
+use super::look_up::{LookUpOptions, SearchPurpose, equal_schemas};
+use crate::content::{SchemaContent, SchemaMetadata, VERSION_PROPERTY};
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::{SUBJECT_SCHEMAS_BYTES_MAX, VERSIONS_MAX};
 use crate::rule_set::RuleSet;
@@ -77,7 +78,7 @@ impl RegistryCall<'_> {
         let settings = transaction.settings(subject).await?;
         let versions = transaction.versions(subject).await?;
         if settings.mode == RegistryMode::Import && schema.wanted_id().is_some() {
-            return self.try_to_import(transaction, subject, &schema, &versions).await;
+            return self.try_to_import(transaction, subject, &schema, &versions, options).await;
         }
         let live: Vec<_> = versions.iter().filter(|version| version.is_live()).cloned().collect();
         if let Some(latest) = live.last().filter(|_| is_only_annotations(&schema)) {
@@ -90,16 +91,24 @@ impl RegistryCall<'_> {
         let options = LookUpOptions { normalize, visibility: Visibility::Live };
         let mut candidate = self.candidate(transaction, subject, &schema, options).await?;
         self.annotate(transaction, &mut candidate, &schema, live.last(), &settings.config).await?;
-        if let Some(found) = self.find(transaction, &live, &candidate).await?
+        // Any other number is left over from the version that the metadata was copied from.
+        let next = versions.last().map_or(1, |last| i64::from(last.number) + 1).to_string();
+        candidate.stated_version.take_if(|stated| *stated != next);
+        let searched = acceptable_versions(&live, &schema);
+        if let Some(found) =
+            self.find(transaction, searched, &candidate, SearchPurpose::Registration).await?
             && schema.wanted_id().is_none_or(|id| id == found.id)
-            && schema.wanted_version().is_none_or(|version| version == found.version)
         {
             return Ok(Some(found));
         }
 
         check_mode(settings.mode, subject, &schema)?;
         let number = next_version(subject, &versions, &schema)?;
-        candidate.check_strictly(&settings.config)?;
+        candidate.check_as_new(&schema, &settings.config)?;
+        check_propagation(transaction, &schema, live.last()).await?;
+        if schema.names_version() || candidate.content.property(VERSION_PROPERTY).is_some() {
+            candidate.content.set_version_property(number);
+        }
         let reasons =
             self.incompatibilities(transaction, check, &candidate, &live, &settings.config).await?;
         if !reasons.is_empty() {
@@ -192,7 +201,35 @@ impl RegistryCall<'_> {
 
 fn is_only_annotations(schema: &NewSchema) -> bool {
     schema.schema.as_deref().is_none_or(|text| text.trim().is_empty())
-        && (schema.metadata.is_some() || schema.rule_set.is_some())
+        && (schema.metadata.is_some() || schema.rule_set.is_some() || schema.names_version())
+}
+
+/// The live versions that answer a request if they have its schema.
+fn acceptable_versions<'v>(live: &'v [StoredVersion], schema: &NewSchema) -> &'v [StoredVersion] {
+    match schema.wanted_version() {
+        Some(wanted) => {
+            let found = live.iter().find(|version| version.number == wanted);
+            found.map_or(&[], std::slice::from_ref)
+        }
+        None if schema.must_be_latest() => live.last().map_or(&[], std::slice::from_ref),
+        None => live,
+    }
+}
+
+/// Refuses `propagateSchemaTags` where it would have to edit the schema.
+async fn check_propagation(
+    transaction: &mut RegistryTransaction<'_>,
+    schema: &NewSchema,
+    latest: Option<&StoredVersion>,
+) -> RegistryResult<()> {
+    let Some(latest) = latest.filter(|_| schema.propagate_schema_tags) else { return Ok(()) };
+    if transaction.schema_of(latest).await?.content.has_inline_tags() {
+        return Err(RegistryError::invalid_schema(format!(
+            "this registry does not edit tags: copy those of version {} into the schema, and omit propagateSchemaTags",
+            latest.number
+        )));
+    }
+    Ok(())
 }
 
 fn check_mode(mode: RegistryMode, subject: &SubjectName, schema: &NewSchema) -> RegistryResult<()> {

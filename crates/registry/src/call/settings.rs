@@ -2,7 +2,9 @@
 //!
 //! A change needs ALTER_CONFIGS on the subject, or on the cluster for a context.
 
+use ottla_control_api::topic_configs::SCHEMA_SETTINGS_FROM;
 use ottla_env::compiled_once;
+use ottla_schemas::CompatibilityPolicy;
 
 use super::RegistryCall;
 use crate::content::json_of;
@@ -18,6 +20,14 @@ pub enum SettingSource {
     Own,
     /// Also its context, and the defaults.
     Inherited,
+}
+
+/// The fields of a config that stay beside those of a change.
+#[derive(Clone, Copy)]
+enum KeptFields<'a> {
+    None,
+    /// All but those with these names.
+    Except(&'a [&'a str]),
 }
 
 impl RegistryCall<'_> {
@@ -46,7 +56,17 @@ impl RegistryCall<'_> {
         subject: &SubjectName,
         change: Option<SubjectConfig>,
     ) -> RegistryResult<SubjectConfig> {
-        self.edit_config(subject, change, true).await
+        self.edit_config(subject, change, KeptFields::Except(&[])).await
+    }
+
+    /// The same, but it first removes the fields with some names.
+    pub(crate) async fn change_config_without(
+        &self,
+        subject: &SubjectName,
+        change: SubjectConfig,
+        removed: &[&str],
+    ) -> RegistryResult<SubjectConfig> {
+        self.edit_config(subject, Some(change), KeptFields::Except(removed)).await
     }
 
     /// The same, but it keeps no field.
@@ -56,20 +76,23 @@ impl RegistryCall<'_> {
         subject: &SubjectName,
         config: Option<SubjectConfig>,
     ) -> RegistryResult<SubjectConfig> {
-        self.edit_config(subject, config, false).await
+        self.edit_config(subject, config, KeptFields::None).await
     }
 
     async fn edit_config(
         &self,
         subject: &SubjectName,
         change: Option<SubjectConfig>,
-        keeps_others: bool,
+        kept: KeptFields<'_>,
     ) -> RegistryResult<SubjectConfig> {
         self.require_to_change_settings(subject)?;
         let described =
             String::from_utf8_lossy(&json_of(&change.as_ref().map(summary))).into_owned();
-        let audit = self.audit("AlterSchemaConfig", subject).with("config", described);
-        let changed = self.write_config(subject, change, keeps_others).await;
+        let mut audit = self.audit("AlterSchemaConfig", subject).with("config", described);
+        if let KeptFields::Except(removed @ [_, ..]) = kept {
+            audit = audit.with("removed", removed.join(","));
+        }
+        let changed = self.write_config(subject, change, kept).await;
         audit.finish(&changed);
         changed
     }
@@ -78,8 +101,17 @@ impl RegistryCall<'_> {
         &self,
         subject: &SubjectName,
         change: Option<SubjectConfig>,
-        keeps_others: bool,
+        kept: KeptFields<'_>,
     ) -> RegistryResult<SubjectConfig> {
+        // A broker of an earlier release would ignore the policy, and drop it in its next change.
+        if change.as_ref().is_some_and(|change| change.policy() == CompatibilityPolicy::Lenient)
+            && !self.service().has_level(SCHEMA_SETTINGS_FROM).await?
+        {
+            return Err(RegistryErrorKind::InvalidConfig.saying(format!(
+                "the compatibility policy LENIENT needs feature level {}: run `ottla cluster upgrade finalize`",
+                SCHEMA_SETTINGS_FROM.0
+            )));
+        }
         let mut attempts = self.attempts();
         loop {
             let transaction = &mut self.begin();
@@ -88,9 +120,19 @@ impl RegistryCall<'_> {
                 return Err(RegistryError::unknown_subject(subject));
             }
             settings.mode.check_writable(subject)?;
-            let kept = settings.own_config.filter(|_| keeps_others).unwrap_or_default();
-            let config = change.clone().map(|change| change.over(kept));
+            let base = match kept {
+                KeptFields::None => SubjectConfig::default(),
+                KeptFields::Except(removed) => {
+                    settings.own_config.unwrap_or_default().without(removed)
+                }
+            };
+            let config = change.clone().map(|change| change.over(base));
             config.iter().try_for_each(SubjectConfig::check)?;
+            if let Some(change) = &change
+                && change.validate_rules.or(settings.config.validate_rules) != Some(false)
+            {
+                change.check_rule_sets()?;
+            }
             transaction.put(self.keys.config(subject), config.as_ref());
             if self.commit(transaction).await? {
                 return Ok(with_level(settings.config));
@@ -130,6 +172,27 @@ impl RegistryCall<'_> {
         let changed = self.write_mode(subject, mode, is_forced).await;
         audit.finish(&changed);
         changed
+    }
+
+    /// Removes the modes of all subjects of a context. Needs the right to change each, and that on the context.
+    pub(crate) async fn remove_modes_in(&self, context: &SubjectName) -> RegistryResult<()> {
+        self.require_to_change_settings(context)?;
+        let mut attempts = self.attempts();
+        loop {
+            let transaction = &mut self.begin();
+            let subjects = transaction.subjects_with_mode(context).await?;
+            for subject in &subjects {
+                self.require_to_change_settings(subject)?;
+                transaction.set_mode(subject, None);
+            }
+            if subjects.is_empty() || self.commit(transaction).await? {
+                for subject in &subjects {
+                    self.audit("AlterSchemaMode", subject).with("mode", "null").succeed();
+                }
+                return Ok(());
+            }
+            attempts.after_conflict().await?;
+        }
     }
 
     async fn write_mode(
@@ -181,6 +244,11 @@ fn summary(config: &SubjectConfig) -> SubjectConfig {
         alias: config.alias.clone(),
         normalize: config.normalize,
         compatibility_level: config.compatibility_level,
+        validate_fields: config.validate_fields,
+        compatibility_policy: config
+            .compatibility_policy
+            .as_ref()
+            .map(|name| format!("{name:.20}")),
         compatibility_group: config.compatibility_group.clone(),
         ..SubjectConfig::default()
     }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::subject::{SubjectName, SubjectPrefix};
 use crate::version::{SubjectVersion, VersionSelector, Visibility};
-use crate::{FoundSchema, Registry};
+use crate::{FoundSchema, Registry, RegistryError, RegistryErrorKind, SchemaContent};
 
 /// The context of the path's prefix, or the default one.
 pub(super) fn context(request: &HttpRequest) -> HttpResult<SubjectName> {
@@ -69,10 +69,12 @@ impl ListWindow {
 /// Writes a schema in another form than the stored one.
 type SchemaRendering = fn(&Schema) -> Option<String>;
 
-/// The form that the parameter `format` asks for, if the schema has it.
+/// The form that the parameter `format` asks for, if the schema has it. Clients ask for one form whatever the type of
+/// the schema, so any other value gives the stored text, as in Confluent's registry.
 fn rendering(request: &HttpRequest, format: SchemaFormat) -> Option<SchemaRendering> {
     match (format, request.query_value("format")?.as_str()) {
         (SchemaFormat::Protobuf, "serialized") => Some(Schema::serialized),
+        (SchemaFormat::Protobuf, "ignore_extensions") => Some(Schema::text_without_extensions),
         (SchemaFormat::Avro, "resolved") => Some(Schema::resolved_text),
         _ => None,
     }
@@ -91,7 +93,41 @@ pub(super) async fn formatted_text(
         call.require_references(found).await?;
     }
     let schema = call.parsed(found).await?;
-    Ok(registry.service().work_for(request.caller(), move || render(&schema)).await)
+    let text = registry.service().work_for(request.caller(), move || render(&schema)).await;
+    let too_large =
+        || RegistryError::invalid_schema("in this format, it exceeds the limits of a schema");
+    Ok(Some(text.ok_or_else(too_large)?))
+}
+
+/// Whether the subjects of references are to be written with their contexts.
+pub(super) fn qualifies_references(request: &HttpRequest) -> bool {
+    request
+        .query_value("referenceFormat")
+        .is_some_and(|name| name.eq_ignore_ascii_case("qualified"))
+}
+
+/// Adds its context to the subject of each reference of a schema in `context`.
+pub(super) fn qualify_references(
+    content: &mut SchemaContent,
+    context: &SubjectName,
+) -> HttpResult<()> {
+    for reference in
+        content.references.iter_mut().filter(|reference| !reference.subject.starts_with(":."))
+    {
+        reference.subject = context.parse_relative(&reference.subject)?.to_string();
+    }
+    Ok(())
+}
+
+/// Refuses `findTags` for a schema that has tags. For any other, the response is complete without them.
+pub(super) fn check_find_tags(request: &HttpRequest, content: &SchemaContent) -> HttpResult<()> {
+    if request.query_value("findTags").is_some_and(|tag| !tag.is_empty())
+        && content.has_inline_tags()
+    {
+        let text = "findTags is not supported: read the tags from the text of the schema";
+        return Err(RegistryErrorKind::NotPermitted.saying(text).into());
+    }
+    Ok(())
 }
 
 /// A version in the form that the request asks for.
@@ -106,6 +142,9 @@ pub(super) async fn formatted(
         let text = formatted_text(registry, request, &found).await?;
         version.schema.text = text.unwrap_or(version.schema.text);
     }
+    if qualifies_references(request) {
+        qualify_references(&mut version.schema, &version.subject)?;
+    }
     Ok(version)
 }
 
@@ -116,6 +155,7 @@ pub(super) trait SharedParameters {
     fn with_deleted(self) -> Self;
     fn with_window(self) -> Self;
     fn with_format(self) -> Self;
+    fn with_reference_format(self) -> Self;
     fn with_normalize(self) -> Self;
 }
 
@@ -144,7 +184,15 @@ impl SharedParameters for HttpRoute {
     fn with_format(self) -> Self {
         self.query_parameter::<String>(
             "format",
-            "serialized: a Protobuf descriptor in base64. resolved: Avro with its references inside.",
+            "serialized: a Protobuf descriptor in base64. ignore_extensions: Protobuf without extensions. \
+             resolved: Avro with its references inside.",
+        )
+    }
+
+    fn with_reference_format(self) -> Self {
+        self.query_parameter::<String>(
+            "referenceFormat",
+            "qualified: the subjects of references have their contexts.",
         )
     }
 

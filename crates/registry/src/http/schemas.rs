@@ -12,6 +12,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::parameters::{self, ListWindow, SharedParameters};
+use crate::call::SchemaSearch;
 use crate::content::json_of;
 use crate::store::values::StoredSchema;
 use crate::{
@@ -83,7 +84,7 @@ pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
     };
     let route = by_id("/schemas/ids/{id}", "getSchema", "Returns the schema with an id.")
         .query_parameter::<bool>("fetchMaxId", "Adds the highest id of the context.");
-    table.add(route.with_format().returns::<SchemaById<'_>>(), schema);
+    table.add(route.with_format().with_reference_format().returns::<SchemaById<'_>>(), schema);
     let route =
         by_id("/schemas/ids/{id}/schema", "getSchemaText", "Returns only the text of a schema.");
     table.add(route.with_format().returns_text("The schema."), schema_text);
@@ -101,7 +102,7 @@ pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
     table.add(route.with_deleted().with_window().returns::<Vec<SubjectAndVersion>>(), versions);
     let route =
         by_guid("/schemas/guids/{guid}", "getSchemaByGuid", "Returns the schema with a GUID.");
-    table.add(route.with_format().returns::<SchemaById<'_>>(), schema);
+    table.add(route.with_format().with_reference_format().returns::<SchemaById<'_>>(), schema);
     let route = by_guid(
         "/schemas/guids/{guid}/ids",
         "listIdsOfGuid",
@@ -113,7 +114,9 @@ pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
             "subjectPrefix",
             "The beginning of their names; :*: for all contexts.",
         )
-        .query_parameter::<bool>("latestOnly", "Only the latest version of each subject.");
+        .query_parameter::<bool>("latestOnly", "Only the latest version of each subject.")
+        .query_parameter::<bool>("aliases", "Also the subjects that have an alias with the prefix.")
+        .query_parameter::<String>("ruleType", "Only the schemas with a rule of this type.");
     table.add(route.with_deleted().with_window().returns::<Vec<SubjectVersion>>(), list);
     let route = HttpRoute::get("/schemas/types", "listSchemaTypes", "Lists the formats.");
     table.add(route.returns::<Vec<String>>(), types);
@@ -154,14 +157,18 @@ async fn schema(registry: Registry, request: HttpRequest) -> HttpResult<HttpResp
     };
     let SchemaUse { subject, version, ts, is_deleted } = used;
     let origin = SchemaOrigin { subject, version: *version, ts: *ts, deleted: *is_deleted, max_id };
-    let content = match parameters::formatted_text(&registry, &request, &found).await? {
-        Some(text) => StoredSchema {
-            guid: found.guid,
-            content: SchemaContent { text, ..found.schema.clone() },
+    parameters::check_find_tags(&request, &found.schema)?;
+    let text = parameters::formatted_text(&registry, &request, &found).await?;
+    let is_qualified = parameters::qualifies_references(&request);
+    let content = if text.is_some() || is_qualified {
+        let mut content = found.schema.clone();
+        content.text = text.unwrap_or(content.text);
+        if is_qualified {
+            parameters::qualify_references(&mut content, &found.context)?;
         }
-        .json()
-        .into(),
-        None => found.json.clone(),
+        StoredSchema { guid: found.guid, content }.json().into()
+    } else {
+        found.json.clone()
     };
     // The cached JSON saves escaping the text for each request.
     let mut body = json_of(&origin);
@@ -220,7 +227,11 @@ async fn list(registry: Registry, request: HttpRequest) -> HttpResult<HttpRespon
         offset,
         limit,
     };
-    Ok(request.json(&registry.call(request.caller()).schemas(&listing).await?))
+    let search = SchemaSearch {
+        rule_type: request.query_value("ruleType").filter(|name| !name.is_empty()),
+        follows_aliases: request.flag("aliases"),
+    };
+    Ok(request.json(&registry.call(request.caller()).search(&listing, &search).await?))
 }
 
 async fn types(_: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {

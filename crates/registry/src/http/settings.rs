@@ -4,14 +4,16 @@ use axum::http::StatusCode;
 use ottla_http_server::{HttpRequest, HttpResponse, HttpResult, HttpRoute, RouteTable, no_content};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::parameters::{self, ListWindow, SharedParameters};
 use crate::limits::REQUEST_BYTES_MAX;
 use crate::{
-    CompatibilityLevel, Registry, RegistryMode, SettingSource, SubjectConfig, SubjectName,
+    CompatibilityLevel, Registry, RegistryErrorKind, RegistryMode, SettingSource, SubjectConfig,
+    SubjectName,
 };
 
-/// The fields to set. The level has another name here than in a config that is read.
+/// The fields to set. A null removes its field. The level has another name here than in a config that is read.
 #[derive(Serialize, Deserialize, JsonSchema)]
 struct ConfigChange {
     /// The compatibility level.
@@ -19,6 +21,15 @@ struct ConfigChange {
     compatibility: Option<String>,
     #[serde(flatten)]
     others: SubjectConfig,
+}
+
+/// A change, and its JSON, which tells a null from an absent field.
+#[derive(Deserialize)]
+struct ConfigRequest {
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+    #[serde(flatten)]
+    change: ConfigChange,
 }
 
 /// A mode.
@@ -96,6 +107,10 @@ pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
         )
         .with_subject(),
     ] {
+        let route = route.query_parameter::<bool>(
+            "recursive",
+            "For a context, also removes the modes of its subjects.",
+        );
         table.add(route.returns::<ModeBody<RegistryMode>>(), delete_mode);
     }
 
@@ -133,12 +148,21 @@ async fn config(registry: Registry, request: HttpRequest) -> HttpResult<HttpResp
 }
 
 async fn change_config(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
-    let change: ConfigChange = request.read_json(REQUEST_BYTES_MAX).await?;
+    let ConfigRequest { fields, change } = request.read_json(REQUEST_BYTES_MAX).await?;
+    if fields.get("aliasForDeks").is_some_and(|alias| !alias.is_null() && alias != "") {
+        let text = "aliasForDeks is not supported: this registry has no encryption keys";
+        return Err(RegistryErrorKind::InvalidConfig.saying(text).into());
+    }
+    let is_null = |name: &str| fields.get(name).is_some_and(Value::is_null);
+    let is_removed =
+        |name: &&str| is_null(name) || (*name == "compatibilityLevel" && is_null("compatibility"));
+    let removed: Vec<&str> = SubjectConfig::FIELDS.into_iter().filter(is_removed).collect();
     let level = change.compatibility.as_deref().map(CompatibilityLevel::parse).transpose()?;
     let compatibility_level = level.or(change.others.compatibility_level);
-    let config = SubjectConfig { compatibility_level, ..change.others.clone() };
+    let mut config = SubjectConfig { compatibility_level, ..change.others.clone() };
+    config.compatibility_policy.iter_mut().for_each(|name| name.make_ascii_uppercase());
     let subject = parameters::subject(&request)?;
-    registry.call(request.caller()).change_config(&subject, Some(config)).await?;
+    registry.call(request.caller()).change_config_without(&subject, config, &removed).await?;
     Ok(request.json(&change))
 }
 
@@ -166,7 +190,11 @@ async fn change_mode(registry: Registry, mut request: HttpRequest) -> HttpResult
 
 async fn delete_mode(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
     let subject = parameters::subject(&request)?;
-    let mode = registry.call(request.caller()).change_mode(&subject, None, false).await?;
+    let call = registry.call(request.caller());
+    if subject.is_context() && request.flag("recursive") {
+        call.remove_modes_in(&subject).await?;
+    }
+    let mode = call.change_mode(&subject, None, false).await?;
     Ok(request.json(&ModeBody { mode }))
 }
 

@@ -97,7 +97,8 @@ fn add_reads(table: &mut RouteTable<Registry>) {
         "/subjects/{subject}/versions",
         "listVersions",
         "Lists the versions of a subject.",
-    );
+    )
+    .query_parameter::<bool>("deletedAsNegative", "Negates the numbers of soft-deleted versions.");
     table.add(listing(route).with_subject().returns::<Vec<i32>>(), versions);
     let route = HttpRoute::get(
         "/subjects/{subject}/versions/{version}",
@@ -105,7 +106,12 @@ fn add_reads(table: &mut RouteTable<Registry>) {
         "Returns a version.",
     );
     table.add(
-        route.with_version().with_deleted().with_format().returns::<SubjectVersion>(),
+        route
+            .with_version()
+            .with_deleted()
+            .with_format()
+            .with_reference_format()
+            .returns::<SubjectVersion>(),
         version,
     );
     let route = HttpRoute::get(
@@ -145,10 +151,12 @@ async fn subjects(registry: Registry, request: HttpRequest) -> HttpResult<HttpRe
 
 async fn versions(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
     let subject = parameters::subject(&request)?;
-    let versions = registry
-        .call(request.caller())
-        .versions(&subject, parameters::visibility(&request))
-        .await?;
+    let call = registry.call(request.caller());
+    let visibility = parameters::visibility(&request);
+    let versions = match request.flag("deletedAsNegative") {
+        true => call.signed_versions(&subject, visibility).await?,
+        false => call.versions(&subject, visibility).await?,
+    };
     Ok(request.json(&ListWindow::of(&request)?.cut(versions)))
 }
 
@@ -158,6 +166,7 @@ async fn read_version(registry: &Registry, request: &HttpRequest) -> HttpResult<
     let version = call
         .version(&subject, parameters::version(request)?, parameters::visibility(request))
         .await?;
+    parameters::check_find_tags(request, &version.schema)?;
     parameters::formatted(registry, request, version).await
 }
 

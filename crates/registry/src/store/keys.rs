@@ -97,7 +97,21 @@ impl RegistryKeys {
 
     /// The versions of at least the subjects with a prefix.
     pub fn versions_with_prefix(&self, prefix: &SubjectPrefix) -> DocumentRange {
-        let mut path = self.of_kind(VERSION_KIND);
+        self.with_prefix(VERSION_KIND, prefix)
+    }
+
+    /// The configs of at least the subjects with a prefix.
+    pub fn configs_with_prefix(&self, prefix: &SubjectPrefix) -> DocumentRange {
+        self.with_prefix(CONFIG_KIND, prefix)
+    }
+
+    /// The modes of a context and of its subjects.
+    pub fn modes_in(&self, context: &SubjectName) -> DocumentRange {
+        self.of_kind(MODE_KIND).text(context.context()).below()
+    }
+
+    fn with_prefix(&self, kind: &str, prefix: &SubjectPrefix) -> DocumentRange {
+        let mut path = self.of_kind(kind);
         if let SubjectPrefix::InContext(prefix) = prefix {
             path = path.text(prefix.context());
             path.0.push_str(prefix.name());

@@ -147,6 +147,33 @@ impl RegistryTransaction<'_> {
         Ok(SubjectSettings { own_config, own_mode: modes[0], config, mode })
     }
 
+    /// The own configs of the subjects with a prefix.
+    pub async fn configs_with_prefix(
+        &mut self,
+        prefix: &SubjectPrefix,
+    ) -> RegistryResult<Vec<(SubjectName, SubjectConfig)>> {
+        let mut configs = Vec::new();
+        for document in self.read_one(self.keys.configs_with_prefix(prefix)).await? {
+            let subject = subject_of_setting(&document)?;
+            if subject.name().starts_with(prefix.name()) {
+                configs.push((subject, decode_json(&document)?));
+            }
+        }
+        Ok(configs)
+    }
+
+    /// The subjects of a context that have a mode of their own.
+    pub async fn subjects_with_mode(
+        &mut self,
+        context: &SubjectName,
+    ) -> RegistryResult<Vec<SubjectName>> {
+        let modes = self.read_one(self.keys.modes_in(context)).await?;
+        let mut subjects: Vec<_> =
+            modes.iter().map(subject_of_setting).collect::<RegistryResult<_>>()?;
+        subjects.retain(|subject| !subject.is_context());
+        Ok(subjects)
+    }
+
     /// The contexts that have had a schema, and are not deleted.
     pub async fn contexts(&mut self) -> RegistryResult<Vec<SubjectName>> {
         let mut contexts = Vec::new();
@@ -264,6 +291,11 @@ impl RegistryTransaction<'_> {
             Err(DocumentCommitError::Failed(error)) => Err(error.into()),
         }
     }
+}
+
+fn subject_of_setting(document: &DocumentEntry) -> RegistryResult<SubjectName> {
+    let [context, name] = last_parts(&document.key).ok_or_else(|| unreadable(document))?;
+    Ok(SubjectName::stored(context, name))
 }
 
 fn decode_each<T: DeserializeOwned>(

@@ -100,6 +100,7 @@ impl StoredVersion {
             schema: schema.content,
             ts: self.value.ts,
             deleted: self.value.deleted,
+            aliases: None,
         }
     }
 

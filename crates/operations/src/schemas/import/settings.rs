@@ -127,7 +127,9 @@ async fn copy_scope(
     target: &RegistryClient,
     scope: &str,
 ) -> Result<(), RegistryFailure> {
-    let config = &wanted.settings[scope].config;
+    let config = &mut wanted.settings[scope].config.clone();
+    // Ottla refuses it, and the other settings with it. The last comparison reports it.
+    config.remove("aliasForDeks");
     let mode = final_mode(wanted, before, scope);
     let mut has_other_mode = before.settings[scope].mode.as_deref() != mode;
     let mut configured = Ok(());

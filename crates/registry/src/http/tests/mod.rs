@@ -1,5 +1,8 @@
 //! Subjects, versions, references, modes and contexts, with the codes of Confluent's registry.
 
+mod look_ups;
+mod settings;
+
 use anyhow::{Result, ensure};
 use ottla_route_kit::MemoryBroker;
 use ottla_route_kit::api_client::ApiClient;
