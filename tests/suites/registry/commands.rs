@@ -81,6 +81,7 @@ async fn schemas_are_registered_checked_exported_applied_and_deleted() -> Result
         ensure!(printed.trim_end() == shown.trim_end(), "{typed}:\n{printed}");
     }
     register_and_check(&terminal).await?;
+    change_a_level(&terminal, &server).await?;
     apply_a_manifest(&terminal).await?;
 
     // The other cluster gives the versions other numbers, and the references follow.
@@ -133,6 +134,19 @@ async fn register_and_check(terminal: &Terminal) -> Result<()> {
     terminal.expect(money, 1, "incompatible").await?;
     terminal.expect("ottla schema get money --version 9", 4, "9").await?;
     terminal.expect("ottla schema list absent", 4, "absent").await
+}
+
+async fn change_a_level(terminal: &Terminal, server: &Ottla) -> Result<()> {
+    let registry = server.registry();
+    registry.put("/config/later", &json!({"normalize": true})).await?.json(200)?;
+    let level = "ottla schema compatibility later";
+    terminal.expect(level, 0, "inherited").await?;
+    terminal.expect(&format!("{level} --set full"), 0, "later has the level FULL").await?;
+    terminal.expect(&format!("{level} --set full"), 0, "nothing was changed").await?;
+    ensure!(terminal.json(level, 0).await?["items"][0]["compatibility"] == "FULL");
+    terminal.expect(&format!("{level} --clear"), 0, "later inherits the level BACKWARD").await?;
+    ensure!(registry.get("/config/later").await?.json(200)? == json!({"normalize": true}));
+    Ok(())
 }
 
 async fn apply_a_manifest(terminal: &Terminal) -> Result<()> {

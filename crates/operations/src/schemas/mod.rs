@@ -2,6 +2,7 @@
 
 mod change;
 mod import;
+mod level;
 mod listing;
 mod source_text;
 
@@ -11,6 +12,7 @@ use ottla_client::limits::REGISTRY_REQUESTS_MAX;
 
 pub use change::{SchemaRegistration, SubjectDeletion, register_schema};
 pub use import::{ImportConflict, ImportOptions, SchemaImportReport, import_registry};
+pub use level::SubjectLevel;
 pub use listing::{SubjectRow, SubjectVersionRow, list_subjects, list_versions};
 pub use source_text::{
     COMPATIBILITY_LEVELS, compatibility_level, read_schema_file, schema_of_text, schema_type,

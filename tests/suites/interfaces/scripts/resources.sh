@@ -12,6 +12,7 @@ record ottla schema list -o json
 record ottla schema list invoices-value -o json
 record ottla schema get invoices-value -o json
 OR_STATUS=1 record ottla schema check money --file other.proto -o json
+record ottla schema compatibility money -o json
 at_source ottla schema register money --file other.proto
 OR_STATUS=3 record ottla schema import --from "$SOURCE_REGISTRY" --dry-run -o json
 record ottla schema delete invoices-value --yes -o json

@@ -1,11 +1,13 @@
 //! `ottla schema`: the subjects and schemas of a registry, over its HTTP API.
 
+mod compatibility;
 mod delete;
 mod import;
 mod read;
 mod register;
 
 use clap::{Args, Subcommand};
+use compatibility::CompatibilityArgs;
 use delete::DeleteSchemaArgs;
 use import::ImportSchemasArgs;
 use ottla_cli_kit::args::NodeArgs;
@@ -38,6 +40,14 @@ pub const EXAMPLES: &[Examples] = &[
     ),
     ("ottla schema check", &["ottla schema check orders-value --file order.avsc"]),
     (
+        "ottla schema compatibility",
+        &[
+            "ottla schema compatibility orders-value",
+            "ottla schema compatibility orders-value --set FULL_TRANSITIVE",
+            "ottla schema compatibility orders-value --clear",
+        ],
+    ),
+    (
         "ottla schema delete",
         &[
             "ottla schema delete invoices-value --version 1 --dry-run",
@@ -64,6 +74,8 @@ pub enum SchemaCommand {
     Get(GetSchemaArgs),
     /// Test whether a subject would accept a schema; exit 1 if it is incompatible.
     Check(CheckSchemaArgs),
+    /// Show, set or clear the compatibility level of a subject or a context.
+    Compatibility(CompatibilityArgs),
     /// Delete a subject or one version; asks for confirmation.
     ///
     /// A deleted schema stays readable by its id, unless --permanent is given.
@@ -111,6 +123,7 @@ pub fn run_schema(command: &SchemaCommand) -> Result<(), Failure> {
         SchemaCommand::List(args) => block_on(read::list(args)),
         SchemaCommand::Get(args) => block_on(read::get(args)),
         SchemaCommand::Check(args) => block_on(register::check(args)),
+        SchemaCommand::Compatibility(args) => block_on(compatibility::compatibility(args)),
         SchemaCommand::Delete(args) => block_on(delete::delete(args)),
         SchemaCommand::Import(args) => block_on(import::import(args)),
     }
