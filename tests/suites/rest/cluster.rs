@@ -144,7 +144,8 @@ async fn an_instance_outlasts_a_join_and_hands_over_at_a_stop() -> Result<()> {
     brokers[1].get(&format!("{instance}/records")).await?.error(40403)?;
     produce_numbers(&brokers[1], "t", 63..66, 3).await?;
     subscribe(&brokers[1], &successor, "t").await?;
-    ensure!(numbers(&poll(&brokers[1], &successor, 3).await?) == [63, 64, 65]);
+    // The last poll was not confirmed.
+    ensure!(numbers(&poll(&brokers[1], &successor, 6).await?) == (60..66).collect::<Vec<_>>());
     scratch.done();
     Ok(())
 }

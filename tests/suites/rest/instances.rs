@@ -23,14 +23,19 @@ async fn an_instance_hands_its_position_to_its_successor() -> Result<()> {
     let instance = create_instance(&rest, "stopped", "a", json!({})).await?;
     subscribe(&rest, &instance, "one").await?;
     poll(&rest, &instance, 10).await?;
+    produce_numbers(&rest, "one", 10..11, 1).await?;
+    poll(&rest, &instance, 1).await?;
     server.stop().await?;
     server.start().await?;
     rest.get(&format!("{instance}/records")).await?.error(40403)?;
     let successor = create_instance(&rest, "stopped", "b", json!({})).await?;
-    produce_numbers(&rest, "one", 10..11, 1).await?;
+    produce_numbers(&rest, "one", 11..12, 1).await?;
     subscribe(&rest, &successor, "one").await?;
     let first = rest.get(&format!("{successor}/records")).await?.json(200)?;
-    ensure!(numbers(&first) == [10], "the stop has not committed, or not left the group: {first}");
+    ensure!(
+        numbers(&first) == [10, 11],
+        "the stop has committed the last poll, or not left the group: {first}"
+    );
     scratch.done();
     Ok(())
 }

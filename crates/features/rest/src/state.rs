@@ -51,7 +51,7 @@ impl RestState {
         self.tasks.failed().await
     }
 
-    /// Ends the consumer instances: they commit and leave their groups. Call it before the broker drains.
+    /// Ends the consumer instances: they commit their confirmed records, and leave their groups. Call it before the broker drains.
     pub async fn stop(&self) {
         self.instances.stop().await;
     }

@@ -1,7 +1,7 @@
 //! The partitions of an instance: by a subscription, or by hand.
 //!
 //! A subscribed instance is a member of its group, also between polls. It gives up a revoked partition at once, unless the
-//! client has uncommitted records of it. That one stays until the commit or the next poll, as in Kafka's consumer.
+//! client has unconfirmed records of it. That one stays until the client commits or polls again, as in Kafka's consumer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +18,7 @@ use super::commands::{
     SubscribedTopicsV2, SubscriptionV2,
 };
 use super::settings::InstanceSettings;
+use super::unconfirmed::UnconfirmedRecords;
 use crate::errors::{
     DENIED, ILLEGAL_STATE, UNPROCESSABLE, failure, of_service, quoted, unavailable,
 };
@@ -34,6 +35,8 @@ pub struct InstanceConsumer {
     pub backend: RestBackend,
     /// The caller of its last request.
     pub caller: Caller,
+    /// The arrival of that request.
+    pub request_arrived: Instant,
     pub key: InstanceKey,
     pub settings: InstanceSettings,
     /// `None`: its partitions, if it has any, are assigned by hand.
@@ -44,6 +47,8 @@ pub struct InstanceConsumer {
     pub fetcher: PageFetcher,
     /// The number of the response whose fate is unknown.
     pub delivery: Option<u64>,
+    /// The time of the last response with records.
+    pub answered: Instant,
     /// After a failure, no automatic commit is due before this time.
     pub next_commit: Instant,
 }
@@ -71,8 +76,8 @@ pub struct InstancePartition {
     pub first_end: Option<Offset>,
     /// The last committed offset that the instance knows.
     pub committed: Option<Offset>,
-    /// Whether the last poll has delivered records that are not committed.
-    pub is_in_work: bool,
+    /// The delivered records that the client may not have processed.
+    pub unconfirmed: UnconfirmedRecords,
     /// Whether its topic is deleted. Its position is then never committed.
     pub is_deleted: bool,
 }
@@ -85,9 +90,20 @@ impl InstancePartition {
             delivering: None,
             first_end: None,
             committed: None,
-            is_in_work: false,
+            unconfirmed: UnconfirmedRecords::default(),
             is_deleted: false,
         }
+    }
+
+    /// The offset that an automatic commit may store.
+    pub fn confirmed_position(&self) -> Option<Offset> {
+        let position = self.position?;
+        Some(self.unconfirmed.first().map_or(position, |first| first.min(position)))
+    }
+
+    /// Whether its next owner has to wait for the client.
+    fn is_in_work(&self) -> bool {
+        self.unconfirmed.first().is_some() || self.delivering.is_some()
     }
 }
 
@@ -102,18 +118,21 @@ impl InstanceConsumer {
             fetcher: PageFetcher::new(&backend, &caller),
             backend,
             caller,
+            request_arrived: Instant::now(),
             key,
             settings,
             subscription: None,
             partitions: BTreeMap::new(),
             read_topics: BTreeMap::new(),
             delivery: None,
+            answered: Instant::now(),
             next_commit: Instant::now(),
         }
     }
 
-    /// Continues with the present login of its user.
-    pub fn set_caller(&mut self, caller: Caller) {
+    /// Continues with a request, and with the present login of its user.
+    pub fn begin_request(&mut self, caller: Caller, arrived: Instant) {
+        self.request_arrived = arrived;
         if let Some(subscription) = &mut self.subscription {
             subscription.member.set_caller(caller.clone());
             subscription.next_heartbeat.get_or_insert_with(Instant::now);
@@ -222,8 +241,21 @@ impl InstanceConsumer {
         }
     }
 
-    /// Commits if it does so automatically, and gives up all partitions.
-    pub async fn unsubscribe(&mut self) {
+    /// Confirms the responses that precede the present request, in the selected partitions.
+    pub fn confirm(&mut self, is_selected: impl Fn(&PartitionId) -> bool) {
+        for (_, own) in self.partitions.iter_mut().filter(|(id, _)| is_selected(id)) {
+            own.unconfirmed.confirm(self.request_arrived);
+        }
+    }
+
+    /// Gives up all partitions at the client's request, which confirms their records.
+    async fn unsubscribe(&mut self) {
+        self.confirm(|_| true);
+        self.commit_and_leave().await;
+    }
+
+    /// Commits the confirmed records if it does so automatically, and gives up all partitions.
+    pub async fn commit_and_leave(&mut self) {
         self.commit_before_revocation().await;
         self.leave().await;
     }
@@ -251,6 +283,7 @@ impl InstanceConsumer {
             }
             assigned.insert(find_partition(&topics[name], *partition)?, topics[name].name.clone());
         }
+        self.confirm(|id| !assigned.contains_key(id));
         self.commit_before_revocation().await;
         follow(&mut self.partitions, &assigned);
         // Otherwise the first poll finds the ends.
@@ -312,8 +345,7 @@ impl InstanceConsumer {
             subscription.member.hurry();
             subscription.next_heartbeat = Some(Instant::now() + HEARTBEAT_INTERVAL);
         }
-        let held =
-            self.partitions.iter().filter(|(_, own)| own.is_in_work || own.delivering.is_some());
+        let held = self.partitions.iter().filter(|(_, own)| own.is_in_work());
         let result = Box::pin(subscription.member.keep_up(held.map(|(id, _)| *id).collect())).await;
         follow(&mut self.partitions, subscription.member.assigned());
         let result = result.map_err(of_group);

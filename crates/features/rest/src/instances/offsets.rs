@@ -265,7 +265,7 @@ impl InstanceConsumer {
             }
             let offsets = match &stored {
                 Some(offsets) => offsets.clone(),
-                None => self.positions_where(|_| true).await,
+                None => self.offsets_to_store(|own| own.position).await,
             };
             match self.store(&offsets).await {
                 Ok(()) => return Ok(InstanceReply::json(&[(); 0])),
@@ -278,13 +278,16 @@ impl InstanceConsumer {
         }
     }
 
-    /// Stores the positions that have changed, if the instance commits automatically. After a failure, records may be
-    /// delivered again.
+    /// Stores the confirmed positions that have changed, if the instance commits automatically. After a failure, records
+    /// may be delivered again.
     pub async fn commit_automatically(&mut self) {
         if !self.settings.commits_automatically || Instant::now() < self.next_commit {
             return;
         }
-        let offsets = self.positions_where(|own| own.position != own.committed).await;
+        let changed = |own: &InstancePartition| {
+            own.confirmed_position().filter(|position| Some(*position) != own.committed)
+        };
+        let offsets = self.offsets_to_store(changed).await;
         if let Err(CommitFailure { kind, .. }) = self.store(&offsets).await {
             tracing::debug!(group = self.key.group, ?kind, "a consumer instance cannot commit");
             self.next_commit = Instant::now() + HEARTBEAT_INTERVAL;
@@ -297,16 +300,16 @@ impl InstanceConsumer {
         self.commit_automatically().await;
     }
 
-    /// Its positions in existing topics. They are to be stored at once, while their names have the same topics.
-    async fn positions_where(
+    /// The chosen offsets in existing topics. They are to be stored at once, while their names have the same topics.
+    async fn offsets_to_store(
         &mut self,
-        is_wanted: impl Fn(&InstancePartition) -> bool,
+        offset_of: impl Fn(&InstancePartition) -> Option<Offset>,
     ) -> ByTopic<CommittedOffset> {
         self.follow_topics().await;
-        let wanted = self.partitions.iter().filter(|(_, own)| !own.is_deleted && is_wanted(own));
+        let wanted = self.partitions.iter().filter(|(_, own)| !own.is_deleted);
         by_topic(wanted.filter_map(|(id, own)| {
             let offset =
-                CommittedOffset { offset: own.position?, leader_epoch: -1, metadata: "".into() };
+                CommittedOffset { offset: offset_of(own)?, leader_epoch: -1, metadata: "".into() };
             Some((own.topic.as_str(), id.index.0, offset))
         }))
     }
@@ -337,7 +340,7 @@ impl InstanceConsumer {
                 offsets.get(own.topic.as_str()).and_then(|stored| stored.get(&id.index.0))
             {
                 own.committed = Some(stored.offset);
-                own.is_in_work &= own.committed < own.position;
+                own.unconfirmed.note_commit(stored.offset, own.position);
             }
         }
         Ok(())

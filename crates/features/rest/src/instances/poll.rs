@@ -56,8 +56,8 @@ impl InstanceConsumer {
             ));
         }
         let until = Instant::now() + wait_of(terms.timeout_ms).unwrap_or(self.settings.wait);
+        self.confirm(|_| true);
         self.commit_automatically().await;
-        self.partitions.values_mut().for_each(|own| own.is_in_work = false);
         loop {
             let step = Box::pin(self.poll_once(terms, until)).await;
             let settles = self.subscription.as_ref().map(|subscription| subscription.settles);
@@ -137,6 +137,7 @@ impl InstanceConsumer {
             }
         }
         self.delivery = Some(self.backend.service.random().u64());
+        self.answered = Instant::now();
         chosen.text.push(b']');
         Ok(PollStep::Records(InstanceReply {
             text: counted_bytes(chosen.text, memory),
@@ -184,8 +185,9 @@ impl InstanceConsumer {
         }
         for (id, own) in &mut self.partitions {
             if let Some(next) = own.delivering.take().filter(|_| is_delivered) {
-                own.position = Some(next);
-                own.is_in_work = true;
+                if let Some(from) = own.position.replace(next) {
+                    own.unconfirmed.add(from, self.answered);
+                }
                 self.read_topics.insert(own.topic.clone(), id.topic);
             }
         }

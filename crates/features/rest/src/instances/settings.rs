@@ -27,7 +27,7 @@ pub struct NewInstanceV2 {
     /// latest (the default), earliest or none.
     #[serde(rename = "auto.offset.reset")]
     reset: Option<InstanceSettingValue>,
-    /// Whether a poll commits the records of the one before; true by default.
+    /// Whether a poll or a deletion commits the records of the last poll; true by default.
     #[serde(rename = "auto.commit.enable", alias = "enable.auto.commit")]
     commits: Option<InstanceSettingValue>,
     /// The wait of a poll without a `timeout`; 1,000 by default.

@@ -9,6 +9,7 @@ use ottla_service::Caller;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use super::commands::{DeliveryReport, InstanceCommand, InstanceKey, InstanceReply};
 use super::task::{InstanceInbox, InstanceRequest};
@@ -119,7 +120,9 @@ impl InstanceTable {
         let (reply, replied) = oneshot::channel();
         // The instance outlives the login and the connection of this request.
         let caller = Caller { login: None, request: None, ..caller.clone() };
-        let sent = requests.try_send(InstanceRequest { caller, command: command.clone(), reply });
+        let request =
+            InstanceRequest { caller, command: command.clone(), reply, arrived: Instant::now() };
+        let sent = requests.try_send(request);
         if matches!(sent, Err(TrySendError::Full(_))) {
             return Some(Err(failure(
                 TOO_MANY,

@@ -20,6 +20,7 @@ pub struct InstanceRequest {
     pub caller: Caller,
     pub command: InstanceCommand,
     pub reply: ReplySender,
+    pub arrived: Instant,
 }
 
 /// The inputs of an instance.
@@ -69,7 +70,7 @@ impl InstanceTask {
         }
         self.take_report();
         // Otherwise its partitions wait for the end of its session.
-        drop(timeout(INSTANCES_STOP_MAX, Box::pin(self.consumer.unsubscribe())).await);
+        drop(timeout(INSTANCES_STOP_MAX, Box::pin(self.consumer.commit_and_leave())).await);
         None
     }
 
@@ -114,12 +115,12 @@ impl InstanceTask {
 
     /// Answers a request, or returns a deletion that is complete but for its reply.
     async fn answer(&mut self, request: InstanceRequest) -> Option<ReplySender> {
-        let InstanceRequest { caller, command, mut reply } = request;
+        let InstanceRequest { caller, command, mut reply, arrived } = request;
         self.wait_for_report().await;
         if reply.is_closed() {
             return None;
         }
-        self.consumer.set_caller(caller.clone());
+        self.consumer.begin_request(caller.clone(), arrived);
         let is_poll = matches!(command, InstanceCommand::Poll(_));
         let is_deletion = matches!(command, InstanceCommand::Delete);
         let service = self.consumer.backend.service.clone();

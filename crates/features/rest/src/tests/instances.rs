@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::{
     column, create_instance, media_type, numbers, poll, produce_numbers, start, subscribe,
 };
+use crate::limits::INSTANCE_IDLE_MAX;
 
 fn first_partition(topic: &str) -> Value {
     json!({"partitions": [{"topic": topic, "partition": 0}]})
@@ -128,7 +129,8 @@ async fn two_instances_share_a_pattern() -> Result<()> {
         }
         instances.push(instance);
     }
-    // The first one commits and gives up a partition without a request.
+    // Once its records are confirmed, the first one gives up a partition without a request.
+    rest.get(&format!("{}/records?timeout=0", instances[0])).await?.json(200)?;
     let wait = Wait::new("a partition for the second instance", SOON);
     while rest.get(&format!("{}/assignments", instances[1])).await?.json(200)?["partitions"]
         == json!([])
@@ -139,6 +141,44 @@ async fn two_instances_share_a_pattern() -> Result<()> {
     let mut read = numbers(&poll(&rest, &instances[0], 1).await?);
     read.extend(numbers(&poll(&rest, &instances[1], 1).await?));
     ensure!(read == [4, 5] || read == [5, 4], "{read:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_poll_of_a_crashed_worker_is_delivered_again() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("pair", 2, &[]).await?;
+    let crashed = create_instance(&rest, "pair", "crashed", json!({})).await?;
+    subscribe(&rest, &crashed, "pair").await?;
+    for numbers in [0..2, 2..4] {
+        produce_numbers(&rest, "pair", numbers, 2).await?;
+        poll(&rest, &crashed, 2).await?;
+    }
+    let successor = create_instance(&rest, "pair", "successor", json!({})).await?;
+    subscribe(&rest, &successor, "pair").await?;
+    // The crashed worker's instance expires meanwhile.
+    for _ in 0..2 {
+        ottla_env::delay(INSTANCE_IDLE_MAX * 2 / 3).await;
+        ensure!(committed(&rest, &successor, "pair").await? == json!([1]));
+    }
+    ensure!(numbers(&poll(&rest, &successor, 2).await?) == [2, 3]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_client_confirms_the_partitions_that_it_gives_up() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("one", 1, &[]).await?;
+    produce_numbers(&rest, "one", 0..3, 1).await?;
+    let instance = create_instance(&rest, "one", "a", json!({})).await?;
+    let assignments = format!("{instance}/assignments");
+    rest.post(&assignments, &first_partition("one")).await?.json(204)?;
+    poll(&rest, &instance, 3).await?;
+    rest.post(&assignments, &first_partition("one")).await?.json(204)?;
+    ensure!(committed(&rest, &instance, "one").await? == json!([0]));
+    rest.delete(&instance).await?.json(204)?;
+    let successor = create_instance(&rest, "one", "b", json!({})).await?;
+    ensure!(committed(&rest, &successor, "one").await? == json!([3]));
     Ok(())
 }
 
