@@ -155,6 +155,12 @@ pub const QUEUE_RECORDS_DEFAULT: u32 = 10;
 /// The most records of such a fetch.
 pub const QUEUE_RECORDS_MAX: u32 = 500;
 
+/// The JSON of a locked record beside its content: its receipt and its delivery count.
+pub const QUEUE_RECORD_OVERHEAD_BYTES: usize = 160;
+
+/// The further attempts of a fetch whose wait is over, when other workers have locked all that its response could hold.
+pub const QUEUE_OUTBID_RETRIES: u32 = 3;
+
 /// The acknowledgements of one request: those of several fetches.
 pub const ACKNOWLEDGEMENTS_MAX: usize = 2_000;
 

@@ -153,7 +153,8 @@ pub use resolver::TopicLookup;
 pub use resolver::{AclOperation, is_internal, partition_of};
 pub use revocation::RevokedAccess;
 pub use share::{
-    ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress, WorkerDelivery, WorkerLocks,
+    OfferSizer, ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress, WorkerDelivery,
+    WorkerLocks, WorkerOffer,
 };
 pub use tables::DescribedTable;
 pub use tokens::IssuedToken;

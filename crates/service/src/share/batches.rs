@@ -86,6 +86,11 @@ impl OfferedBatches {
         )
     }
 
+    /// All batches.
+    pub fn all_pieces(&self) -> Vec<Bytes> {
+        self.batches().flat_map(|batch| &batch.pieces).cloned().collect()
+    }
+
     /// The batches that have acquired records.
     pub fn pieces(&self, acquired: &[AcquiredRange]) -> Vec<Bytes> {
         let is_acquired = |batch: &&DeliverableBatch| {

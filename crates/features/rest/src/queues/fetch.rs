@@ -1,9 +1,10 @@
 //! The fetch of a worker.
 //!
-//! Each acquired record is in the response, if need be without its content: a release would count as a delivery. A response
-//! that its connection does not take releases its records at once.
+//! Only records that are [rendered](super::candidates) are acquired, and each of them is in the response: a release would
+//! count as a delivery. A response that its connection does not take releases its records at once.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ottla_groups::GroupError;
 use ottla_http_server::{HttpError, HttpRequest, HttpResponse, HttpResult};
@@ -13,26 +14,21 @@ use ottla_service::{
     Caller, FetchOptions, ServiceError, ServiceErrorKind as Kind, ShareFetchOptions,
     WorkerDelivery, WorkerLocks,
 };
-use ottla_wire::batch;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;
 
+use super::candidates::{CandidatePage, CandidateRenderer};
 use super::receipt::QueueReceipt;
 use crate::RestState;
-use crate::errors::{
-    ILLEGAL_STATE, KAFKA_ERROR, UNKNOWN_TOPIC, UNPROCESSABLE, failure, of_service,
-};
+use crate::errors::{ILLEGAL_STATE, UNKNOWN_TOPIC, UNPROCESSABLE, failure, of_service};
 use crate::formats::{EmbeddedFormat, RecordFormats};
 use crate::json_text::{BoundedList, put_json};
 use crate::limits::{
-    FETCH_BYTES, PAGE_BYTES_MAX, QUEUE_RECORDS_DEFAULT, QUEUE_RECORDS_MAX, REQUEST_BYTES_MAX,
+    FETCH_BYTES, QUEUE_OUTBID_RETRIES, QUEUE_RECORDS_DEFAULT, QUEUE_RECORDS_MAX, REQUEST_BYTES_MAX,
     RETRY_PAUSE, RETRY_TIME, TOPICS_MAX,
 };
-use crate::reading::{
-    CollectedRecord, ReadPosition, RecordCollector, RecordInJson, RecordStyle, counted_bytes,
-    render, reserve_page, respond_and_report, wait_of,
-};
+use crate::reading::{RecordInJson, RecordStyle, counted_bytes, respond_and_report, wait_of};
 use crate::state::RestBackend;
 
 /// The terms of a worker's fetch. The group's configs say where it starts, and how long a lock lasts.
@@ -72,12 +68,6 @@ struct QueueRecord {
     receipt: String,
 }
 
-/// The acquired offsets of one partition, and the batches that have them.
-struct AcquiredPartition {
-    ranges: Vec<AcquiredRange>,
-    batches: Vec<bytes::Bytes>,
-}
-
 /// The body of a response, and the locks of its records.
 struct WorkerPage {
     text: bytes::Bytes,
@@ -101,7 +91,7 @@ pub async fn fetch(state: RestState, mut request: HttpRequest) -> HttpResult<Htt
         caller: request.caller(),
         group: request.parameter("group"),
         topics: &sent.topics.0,
-        style,
+        candidates: Arc::new(CandidateRenderer::new(&state.backend, request.caller(), style)),
     };
     let WorkerPage { text, locks } = tokio::select! {
         biased;
@@ -117,12 +107,13 @@ struct WorkerFetch<'a> {
     caller: &'a Caller,
     group: &'a str,
     topics: &'a [String],
-    style: RecordStyle,
+    candidates: Arc<CandidateRenderer>,
 }
 
 impl WorkerFetch<'_> {
     async fn until(&self, until: Instant, records_max: u32) -> HttpResult<WorkerPage> {
         let give_up = until.max(Instant::now() + RETRY_TIME);
+        let mut retries_left = QUEUE_OUTBID_RETRIES;
         loop {
             let max_wait = until.saturating_duration_since(Instant::now());
             let limits = FetchOptions {
@@ -132,7 +123,9 @@ impl WorkerFetch<'_> {
                 ..FetchOptions::default()
             };
             let options = ShareFetchOptions { limits, records_max, is_strict: true };
-            let delivery = match self.acquire(options).await {
+            let acquired = self.acquire(options).await;
+            let candidates = self.candidates.take_page()?;
+            let delivery = match acquired {
                 Err(error) if is_transient(error.kind) && Instant::now() < give_up => {
                     ottla_env::delay(RETRY_PAUSE).await;
                     continue;
@@ -140,7 +133,16 @@ impl WorkerFetch<'_> {
                 acquired => acquired.map_err(of_queue)?,
             };
             let has_acquired = has_records(&delivery);
-            let (page, count) = Box::pin(self.page_of(delivery)).await?;
+            let is_shortened = candidates.as_ref().is_some_and(|page| page.is_shortened);
+            if !has_acquired && is_shortened && retries_left > 0 {
+                // Other workers have locked the candidates, and further records follow them.
+                retries_left -= 1;
+                continue;
+            }
+            let (page, count) = match candidates.filter(|_| has_acquired) {
+                Some(candidates) => Box::pin(self.page_of(delivery, candidates)).await?,
+                None => (empty_page(delivery), 0),
+            };
             // Offsets without records do not end a fetch.
             let end = if has_acquired { give_up } else { until };
             if count > 0 || Instant::now() >= end {
@@ -156,8 +158,10 @@ impl WorkerFetch<'_> {
     /// An error of a partition fails it only if no other one has records.
     async fn acquire(&self, options: ShareFetchOptions) -> Result<WorkerDelivery, ServiceError> {
         let caller = Caller { connected: Instant::now(), ..self.caller.clone() };
+        let sizer = Arc::clone(&self.candidates);
+        let service = &self.backend.service;
         let acquiring =
-            self.backend.service.acquire_records(&caller, self.group.into(), self.topics, options);
+            service.acquire_records(&caller, self.group.into(), self.topics, options, sizer);
         let delivery = Box::pin(acquiring).await?;
         let failure =
             delivery.reply.partitions.values().find_map(|partition| partition.error.clone());
@@ -165,103 +169,65 @@ impl WorkerFetch<'_> {
     }
 
     /// The response to an acquisition, and the number of its records.
-    async fn page_of(&self, delivery: WorkerDelivery) -> HttpResult<(WorkerPage, usize)> {
-        let WorkerDelivery { member, topics, reply, locks } = delivery;
-        let mut positions = Vec::new();
-        let mut acquired = Vec::new();
-        for (partition, result) in reply.partitions {
-            let Some(topic) = topics.get(&partition.topic).filter(|_| !result.acquired.is_empty())
-            else {
-                continue;
-            };
-            positions.push(ReadPosition { topic: topic.clone(), partition, offset: Offset::ZERO });
-            acquired.push(AcquiredPartition { ranges: result.acquired, batches: result.records });
+    async fn page_of(
+        &self,
+        delivery: WorkerDelivery,
+        candidates: CandidatePage,
+    ) -> HttpResult<(WorkerPage, usize)> {
+        let WorkerDelivery { member, reply, locks } = delivery;
+        let CandidatePage { positions, rendered, memory, damage, .. } = candidates;
+        if let Some(error) = damage {
+            return Err(error);
         }
-        let stored_bytes =
-            acquired.iter().flat_map(|partition| &partition.batches).map(bytes::Bytes::len).sum();
-        let memory = match stored_bytes {
-            0 => self.backend.pages.charge(self.caller.key(), 0),
-            // In full, because a record that does not fit is not delivered later.
-            _ => reserve_page(self.backend, self.caller, PAGE_BYTES_MAX).await?,
-        };
-        let collector = RecordCollector::listing_all(memory.bytes());
-        let collecting = move || collect(&acquired, collector).map(|records| (records, acquired));
-        let cost = (stored_bytes == 0).then_some(0);
-        let (records, acquired) = self.backend.convert(self.caller, cost, collecting).await?;
-        for (source, partition) in acquired.iter().enumerate() {
-            let gaps = gaps_of(source, partition, &records);
+        let mut text = br#"{"records":["#.to_vec();
+        let mut count = 0;
+        for (source, position) in positions.iter().enumerate() {
+            let partition = position.partition;
+            let Some(result) = reply.partitions.get(&partition) else { continue };
+            let mut found = BTreeSet::new();
+            for record in rendered.records.iter().filter(|record| record.source == source) {
+                let offset = record.offset;
+                let range = result.acquired.iter().find(|(offsets, _)| offsets.contains(&offset));
+                let Some((_, delivery_count)) = range else { continue };
+                text.extend_from_slice(if count == 0 { b"{" } else { b",{" });
+                rendered.put_members(record, position, &mut text);
+                text.extend_from_slice(br#","delivery_count":"#);
+                put_json(delivery_count, &mut text);
+                let receipt = QueueReceipt { member: &member, partition, offset };
+                text.extend_from_slice(format!(r#","receipt":"{receipt}"}}"#).as_bytes());
+                found.insert(offset);
+                count += 1;
+            }
+            let gaps = gaps_of(&result.acquired, &found);
             if !gaps.is_empty() {
-                let id = positions[source].partition;
-                let accepting = self.backend.service.acknowledge_records(
-                    self.caller,
-                    self.group.into(),
-                    &member,
-                    id,
-                    gaps,
-                );
+                let service = &self.backend.service;
+                let group = self.group.into();
+                let accepting =
+                    service.acknowledge_records(self.caller, group, &member, partition, gaps);
                 // Otherwise their locks expire.
                 drop(Box::pin(accepting).await);
             }
         }
-        let rendered =
-            render(self.backend, self.caller, &positions, records, self.style, memory.bytes())
-                .await?;
-        let mut text = br#"{"records":["#.to_vec();
-        for (place, record) in rendered.records.iter().enumerate() {
-            let position = &positions[record.source];
-            text.extend_from_slice(if place == 0 { b"{" } else { b",{" });
-            rendered.put_members(record, position, &mut text);
-            let range = acquired[record.source]
-                .ranges
-                .iter()
-                .find(|(offsets, _)| offsets.contains(&record.offset));
-            text.extend_from_slice(br#","delivery_count":"#);
-            put_json(&range.map(|(_, count)| count), &mut text);
-            let receipt = QueueReceipt {
-                member: &member,
-                partition: position.partition,
-                offset: record.offset,
-            };
-            text.extend_from_slice(format!(r#","receipt":"{receipt}"}}"#).as_bytes());
-        }
         text.extend_from_slice(format!(r#"],"lock_ms":{}}}"#, reply.lock_ms).as_bytes());
         text.shrink_to_fit();
-        Ok((WorkerPage { text: counted_bytes(text, memory), locks }, rendered.records.len()))
+        Ok((WorkerPage { text: counted_bytes(text, memory), locks }, count))
     }
+}
+
+fn empty_page(delivery: WorkerDelivery) -> WorkerPage {
+    assert!(!has_records(&delivery), "only candidates are acquired");
+    let text = format!(r#"{{"records":[],"lock_ms":{}}}"#, delivery.reply.lock_ms);
+    WorkerPage { text: text.into(), locks: delivery.locks }
 }
 
 fn has_records(delivery: &WorkerDelivery) -> bool {
     delivery.reply.partitions.values().any(|partition| !partition.acquired.is_empty())
 }
 
-fn collect(
-    acquired: &[AcquiredPartition],
-    mut collector: RecordCollector,
-) -> HttpResult<Vec<CollectedRecord>> {
-    let damaged = |reason: String| failure(KAFKA_ERROR, format!("cannot read a batch: {reason}"));
-    for (source, partition) in acquired.iter().enumerate() {
-        let is_acquired =
-            |offset| partition.ranges.iter().any(|(offsets, _)| offsets.contains(&offset));
-        for walked in batch::walk(&partition.batches.concat()) {
-            let (_, batch) = walked.map_err(|error| damaged(error.to_string()))?;
-            collector
-                .add_batch(source, batch, is_acquired)
-                .map_err(|error| damaged(error.to_string()))?;
-        }
-    }
-    Ok(collector.records)
-}
-
 /// The verdicts on acquired offsets without a record, which key compaction has removed or a marker has.
-fn gaps_of(
-    source: usize,
-    partition: &AcquiredPartition,
-    records: &[CollectedRecord],
-) -> Vec<Acknowledgement> {
-    let of_partition = records.iter().filter(|record| record.source == source);
-    let found: BTreeSet<Offset> = of_partition.map(|record| record.offset).collect();
+fn gaps_of(acquired: &[AcquiredRange], found: &BTreeSet<Offset>) -> Vec<Acknowledgement> {
     let mut gaps = Vec::new();
-    for (offsets, _) in &partition.ranges {
+    for (offsets, _) in acquired {
         let mut next = offsets.start;
         for offset in found.range(offsets.clone()).copied().chain([offsets.end]) {
             gaps.extend((next < offset).then_some((next..offset, AcknowledgeType::Accept)));

@@ -6,10 +6,12 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `fetch` | acquires records |
+//! | `candidates` | renders the records before they are acquired |
 //! | `acknowledge` | stores verdicts |
 //! | `receipt` | the name of a lock |
 
 mod acknowledge;
+mod candidates;
 mod fetch;
 mod receipt;
 

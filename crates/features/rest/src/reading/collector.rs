@@ -28,14 +28,8 @@ pub struct RecordCollector {
     /// The bytes that keys and values may still have.
     data_bytes_left: usize,
     memory_bytes_left: usize,
-    /// Whether records beyond the limits are collected, without their content.
-    lists_all: bool,
     scratch: Scratch,
 }
-
-/// Why a record has no content in a page that lists all.
-pub const PAGE_IS_FULL: &str =
-    "the response is full: read this record by its offset, and fetch fewer at once";
 
 impl RecordCollector {
     /// A page that ends at one of these limits, but not before its first record.
@@ -45,20 +39,13 @@ impl RecordCollector {
             records_max,
             data_bytes_left: data_bytes_max,
             memory_bytes_left: memory_bytes_max,
-            lists_all: false,
             scratch: Scratch::default(),
         }
     }
 
-    /// A page that has all wanted records, and the content of those that fit.
-    pub fn listing_all(memory_bytes_max: usize) -> Self {
-        Self { lists_all: true, ..Self::new(usize::MAX, usize::MAX, memory_bytes_max) }
-    }
-
     /// Whether it takes no further record.
     pub fn is_full(&self) -> bool {
-        let is_used_up = self.records.len() >= self.records_max || self.memory_bytes_left == 0;
-        is_used_up && !self.lists_all
+        self.records.len() >= self.records_max || self.memory_bytes_left == 0
     }
 
     /// Adds the wanted records of a batch. Returns the offset of the first one that does not fit.
@@ -81,18 +68,15 @@ impl RecordCollector {
                 || (self.records.len() < self.records_max
                     && data_bytes <= self.data_bytes_left
                     && memory_bytes <= self.memory_bytes_left);
-            if !fits && !self.lists_all {
+            if !fits {
                 self.memory_bytes_left = 0;
                 return Ok(Some(Offset(record.offset)));
             }
-            if fits {
-                self.data_bytes_left = self.data_bytes_left.saturating_sub(data_bytes);
-                self.memory_bytes_left = self.memory_bytes_left.saturating_sub(memory_bytes);
-            }
-            let content = match (is_whole, fits) {
-                (true, true) => Ok(copy_of(&record)),
-                (true, false) => Err(PAGE_IS_FULL.to_owned()),
-                (false, _) => Err(format!(
+            self.data_bytes_left = self.data_bytes_left.saturating_sub(data_bytes);
+            self.memory_bytes_left = self.memory_bytes_left.saturating_sub(memory_bytes);
+            let content = match is_whole {
+                true => Ok(copy_of(&record)),
+                false => Err(format!(
                     "the record exceeds {READ_RECORD_BYTES_MAX} bytes or {READ_HEADERS_MAX} headers: use a Kafka client"
                 )),
             };

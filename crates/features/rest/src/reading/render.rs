@@ -10,7 +10,7 @@ use ottla_service::Caller;
 use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
 
-use super::collector::{CollectedRecord, PAGE_IS_FULL};
+use super::collector::CollectedRecord;
 use super::fetcher::ReadPosition;
 use crate::cloud_events::CloudEvent;
 use crate::formats::{EmbeddedFormat, RecordFormats};
@@ -95,14 +95,20 @@ impl RenderedRecords {
         self.text.len()
     }
 
-    /// Appends the members of a record's object. One without content has its place and an `error`.
+    /// Frees the memory of discarded JSON, and returns the bytes that remain.
+    pub fn shrink_to_fit(&mut self) -> usize {
+        self.text.shrink_to_fit();
+        self.text.len() + self.records.capacity() * size_of::<RenderedRecord>()
+    }
+
+    /// Appends the members of a reached record's object. One without content has its place and an `error`.
     pub fn put_members(&self, record: &RenderedRecord, position: &ReadPosition, out: &mut Vec<u8>) {
         let reason = match &record.state {
             RenderState::Rendered(members) => {
                 return out.extend_from_slice(&self.text[members.clone()]);
             }
             RenderState::Unreadable(reason) => reason,
-            RenderState::Unreached => PAGE_IS_FULL,
+            RenderState::Unreached => unreachable!("a response ends before an unreached record"),
         };
         out.extend_from_slice(br#""topic":"#);
         put_json(position.topic.as_str(), out);

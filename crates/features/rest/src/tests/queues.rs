@@ -71,6 +71,46 @@ async fn a_queue_passes_aborted_records_and_delivers_an_unreadable_one_as_an_err
 }
 
 #[tokio::test]
+async fn a_fetch_locks_only_the_records_that_its_response_holds() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("long", 1, &[]).await?;
+    broker.configure(ResourceKind::GROUP, "work", "share.auto.offset.reset", "earliest").await?;
+    // Its JSON has six bytes for each character, so a response holds four such records.
+    let value = "\u{1}".repeat(150_000);
+    broker.write("long", &[value.as_str(); 6]).await?;
+    for offsets in [json!([0, 1, 2, 3]), json!([4, 5])] {
+        let terms = json!({"topics": ["long"], "format": "string", "timeout": 60_000});
+        let page = rest.post("/queues/work/fetch", &terms).await?.json(200)?;
+        ensure!(column(&page["records"], "offset") == offsets);
+        for record in page["records"].as_array().into_iter().flatten() {
+            ensure!(
+                record["value"] == value && record["delivery_count"] == 1,
+                "{}",
+                record["error"]
+            );
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_long_batch_is_delivered_in_parts_without_a_gap() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("jobs", 2, &[]).await?;
+    broker.configure(ResourceKind::GROUP, "work", "share.auto.offset.reset", "earliest").await?;
+    produce_numbers(&rest, "jobs", 0..200, 2).await?;
+    let mut delivered = Vec::new();
+    while delivered.len() < 200 {
+        let records = numbers(&fetch(&rest, "work", "jobs", 7, 10_000).await?);
+        ensure!(!records.is_empty(), "{delivered:?}");
+        delivered.extend(records);
+    }
+    delivered.sort_unstable();
+    ensure!(delivered == (0..200).collect::<Vec<_>>(), "{delivered:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_fetch_needs_a_share_group_and_a_topic() -> Result<()> {
     let (broker, rest) = start().await?;
     broker.create_topic("jobs", 1, &[]).await?;

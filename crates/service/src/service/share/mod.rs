@@ -6,6 +6,7 @@
 //! | `workers` | the same for workers without a connection |
 //! | `exchange` | acknowledges and acquires records, and waits for them |
 //! | `offers` | chooses and reads the records to acquire |
+//! | `sizing` | shortens them to a worker's response |
 //! | `offsets` | start offsets |
 //! | `letters`, `letter_turns`, `letter_batch` | the writes of dead letters, the turns of namespaces, and their content |
 
@@ -16,6 +17,7 @@ mod letters;
 mod offers;
 mod offsets;
 mod request;
+mod sizing;
 mod workers;
 
 use std::time::Duration;
@@ -33,6 +35,7 @@ use crate::configs::topic::has_level;
 pub use exchange::ShareReply;
 pub use offsets::ShareTopicProgress;
 pub use request::{ShareFetchOptions, ShareRequest};
+pub use sizing::{OfferSizer, WorkerOffer};
 pub use workers::{WorkerDelivery, WorkerLocks};
 
 const fn invalid(message: &'static str) -> ServiceError {

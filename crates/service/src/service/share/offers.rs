@@ -13,6 +13,7 @@ use ottla_storage::read::ReadError;
 use tokio::time::timeout;
 
 use super::request::{ShareFetchOptions, readable};
+use super::sizing::OfferSizing;
 use crate::limits::{CHANGE_WAIT_MAX, PRESSED_RESPONSE_BYTES};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 use crate::service_error::NamedBy;
@@ -28,6 +29,8 @@ pub(super) struct OfferSource {
     pub options: ShareFetchOptions,
     /// The version of the ACLs before the request was authorized.
     pub acls: Option<u64>,
+    /// `None`: the response has whole batches, as they are stored.
+    pub sizing: Option<Box<OfferSizing>>,
 }
 
 /// The offers of one attempt.
@@ -48,6 +51,11 @@ impl PreparedOffers {
     }
 }
 
+/// The records to offer for a claim. Other fetches may acquire the first ones meanwhile.
+pub(super) fn offered_records(claim: &RecordClaim) -> i64 {
+    claim.ahead + 2 * claim.records + OFFER_SPARE_RECORDS
+}
+
 impl OfferSource {
     /// Prepares an attempt. The window of the `acknowledged` partitions, which ascend, may open with it.
     #[compiled_once]
@@ -64,6 +72,9 @@ impl OfferSource {
                 prepared = self.read(acknowledged, bytes.min(PRESSED_RESPONSE_BYTES)).await;
                 prepared.memory = Some(memory);
             }
+        }
+        if let Some(sizing) = &self.sizing {
+            Box::pin(sizing.shorten(&self.session, &mut prepared)).await;
         }
         prepared.errors.extend(errors);
         prepared
@@ -120,7 +131,7 @@ impl OfferSource {
                 from: cursor.next,
                 end: self.visible_end(claim.partition.id, cursor),
                 is_committed: cursor.is_committed,
-                records: claim.ahead + 2 * claim.records + OFFER_SPARE_RECORDS,
+                records: offered_records(claim),
                 bytes_max: bytes_max.div_ceil(prepared.claims.len()),
                 client: self.caller.key(),
             };

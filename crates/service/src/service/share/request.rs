@@ -127,6 +127,7 @@ impl Service {
                 wanted,
                 options,
                 acls,
+                sizing: None,
             },
             acknowledgements,
             arrivals,

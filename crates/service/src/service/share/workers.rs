@@ -12,13 +12,14 @@ use ottla_format::command::{
     AcknowledgeType, Acknowledgement, RecordExchange, ShareOperation, ShareRefusal,
 };
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
-use ottla_model::{ClientKey, ClientName, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{ClientKey, ClientName, PartitionId, PartitionIndex};
 use tokio::time::Instant;
 
 use super::check_member_id;
 use super::exchange::{PendingExchange, ShareReply, count_verdicts};
 use super::offers::OfferSource;
 use super::request::{ShareFetchOptions, readable};
+use super::sizing::{OfferSizer, OfferSizing};
 use crate::service::{
     AclOperation, Caller, ClientChannel, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
     random_uuid,
@@ -29,8 +30,6 @@ use crate::share::{FINAL_EPOCH, ShareDelivery, ShareSession};
 pub struct WorkerDelivery {
     /// The member id under which the records are locked.
     pub member: Arc<str>,
-    /// The names of the topics.
-    pub topics: BTreeMap<TopicId, ClientName>,
     /// The records.
     pub reply: ShareReply,
     /// Their locks.
@@ -58,13 +57,15 @@ impl WorkerLocks {
 }
 
 impl Service {
-    /// Acquires records of any partition of these topics. A missing group is created. A pipeline's tasks are paced.
+    /// Acquires records of any partition of these topics, as far as `sizer` allows. A missing group is created. A
+    /// pipeline's tasks are paced.
     pub async fn acquire_records(
         &self,
         caller: &Caller,
         name: ClientName,
         topics: &[String],
         mut options: ShareFetchOptions,
+        sizer: Arc<dyn OfferSizer>,
     ) -> Result<WorkerDelivery, ServiceError> {
         let acls = self.acls_version();
         let group = self.share_group(caller, AclOperation::Read, name.clone()).await?;
@@ -117,6 +118,7 @@ impl Service {
                 wanted,
                 options,
                 acls,
+                sizing: Some(Box::new(OfferSizing { sizer, topics: names })),
             },
             acknowledgements: Vec::new(),
             arrivals: Vec::new(),
@@ -131,7 +133,7 @@ impl Service {
         let holder = has_records.then_some(site.1);
         let share = Arc::clone(&self.share);
         let locks = WorkerLocks { session, share, holder, _channel: channel };
-        Ok(WorkerDelivery { member, topics: names, reply, locks })
+        Ok(WorkerDelivery { member, reply, locks })
     }
 
     /// Stores verdicts on records of one partition that any broker has acquired under this member id. They ascend, and
