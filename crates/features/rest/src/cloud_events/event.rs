@@ -51,7 +51,7 @@ pub struct CloudEvent {
     json: Option<Bytes>,
 }
 
-/// The members of an event in JSON, without those that are null.
+/// The members of an event in JSON, without those that are null. A null in `data` is a value, and stays.
 struct EventMembers<'a>(BTreeMap<String, &'a RawValue>);
 
 impl<'de> Deserialize<'de> for EventMembers<'de> {
@@ -68,8 +68,10 @@ impl<'de> Visitor<'de> for EventMembers<'de> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<Self, A::Error> {
-        while let Some((name, value)) = members.next_entry::<String, Option<&RawValue>>()? {
-            self.0.extend(value.map(|value| (name, value)));
+        while let Some((name, value)) = members.next_entry::<String, &RawValue>()? {
+            if value.get() != "null" || name == "data" {
+                self.0.insert(name, value);
+            }
             if self.0.len() > WRITTEN_HEADERS_MAX {
                 return Err(A::Error::custom(format!(
                     "more than {WRITTEN_HEADERS_MAX} attributes"
@@ -139,13 +141,15 @@ impl CloudEvent {
         }
         let data = match (plain_data, base64_data) {
             (None, None) => None,
-            (Some(_), Some(_)) => {
-                return Err("an event has data or data_base64, not both".to_owned());
-            }
-            (None, Some(json)) => {
+            (None | Some("null"), Some(json)) => {
                 let decoded = decode_base64(json, &mut BytesMut::new());
                 Some(decoded.map_err(|reason| format!("data_base64: {reason}"))?)
             }
+            (Some(_), Some(_)) => {
+                return Err("an event has data or data_base64, not both".to_owned());
+            }
+            // Only JSON has a null. A record without a value would delete its key.
+            (Some("null"), None) if !is_json(attributes.get(CONTENT_TYPE)) => Some(Bytes::new()),
             (Some(json), None) => {
                 // The format implies this type. Binary mode has to say it.
                 attributes.entry(CONTENT_TYPE.to_owned()).or_insert_with(|| PLAIN_JSON.to_owned());

@@ -34,3 +34,22 @@ async fn a_bad_event_fails_alone_and_a_nested_one_stays_whole() -> Result<()> {
     ensure!(read.json(200)? == outer && read.header("ce-id").is_none(), "{}", read.text());
     Ok(())
 }
+
+#[tokio::test]
+async fn null_data_is_no_tombstone() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("nulls", 1, &[]).await?;
+    let with = |name: &str, value: &str| json!({"specversion": "1.0", "id": "1", "source": "s", "type": "t", "data": null, name: value});
+    let batch = json!([
+        with("subject", "a"),
+        with("datacontenttype", "text/plain"),
+        with("data_base64", "YQ==")
+    ]);
+    let as_batch = rest.header("content-type", "application/cloudevents-batch+json");
+    as_batch.post("/topics/nulls/events", &batch).await?.json(200)?;
+    let read = rest.get("/topics/nulls/partitions/0/records?format=string").await?.json(200)?;
+    ensure!(column(&read["records"], "value") == json!(["null", "", "a"]), "{read}");
+    let events = rest.get("/topics/nulls/partitions/0/events").await?.json(200)?;
+    ensure!(events[0].get("data") == Some(&json!(null)), "{events}");
+    Ok(())
+}
