@@ -25,5 +25,8 @@ section! {
         listen: Option<SocketAddr> = "", flag "rest-listen";
         /// Start without the listener, and warn, if its port is in use.
         optional: bool = "false";
+        /// Refuse a whole write of v2, or a batch of CloudEvents, if one record cannot be converted, as
+        /// Confluent's proxy does. Otherwise the other records are stored, and the status is 200.
+        reject_whole_batch: bool = "false";
     }
 }

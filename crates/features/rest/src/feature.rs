@@ -11,18 +11,21 @@ use crate::api::http_api;
 use crate::state::RestState;
 
 #[derive(Debug)]
-struct RestFeature;
+struct RestFeature {
+    rejects_whole_batch: bool,
+}
 
 /// The feature. It serves `rest.listen`.
-pub fn feature(_: &Config, _: &StoreUrl) -> Result<Arc<dyn Feature>, OptionsError> {
-    Ok(Arc::new(RestFeature))
+pub fn feature(config: &Config, _: &StoreUrl) -> Result<Arc<dyn Feature>, OptionsError> {
+    Ok(Arc::new(RestFeature { rejects_whole_batch: config.rest.reject_whole_batch }))
 }
 
 impl Feature for RestFeature {
     fn listener(&self, api: HttpApiKind, sources: HttpSources<'_>) -> Option<FeatureListener> {
         (api == HttpApiKind::Rest).then(|| {
-            let state =
+            let mut state =
                 RestState::start(sources.registry.service().clone(), sources.registry.clone());
+            state.rejects_whole_batch = self.rejects_whole_batch;
             FeatureListener { api: http_api(state.clone()), tasks: Some(Box::new(state)) }
         })
     }

@@ -5,7 +5,7 @@
 //!
 //! # Contract
 //!
-//! * An offset in a response to a write is durable. A bad record fails alone.
+//! * An offset in a response to a write is durable. A bad record fails alone, unless `rest.reject_whole_batch` is set.
 //! * No reader skips a record. A position moves only behind records whose response has reached the socket.
 //! * A response with records holds its bytes in one budget until the client has read it or has gone.
 //!

@@ -19,6 +19,8 @@ pub struct RestState {
     pub(crate) channels: Arc<ProducerChannels>,
     pub(crate) instances: Arc<InstanceDirectory>,
     pub(crate) source_turns: Arc<SourceTurns>,
+    /// The setting `rest.reject_whole_batch`.
+    pub(crate) rejects_whole_batch: bool,
     tasks: VitalTasks,
 }
 
@@ -43,7 +45,14 @@ impl RestState {
         let tasks = VitalTasks::default();
         let channels = ProducerChannels::start(&tasks);
         let instances = InstanceDirectory::start(backend.clone(), tasks.clone());
-        Self { backend, channels, instances, source_turns: Arc::default(), tasks }
+        Self {
+            backend,
+            channels,
+            instances,
+            source_turns: Arc::default(),
+            rejects_whole_batch: false,
+            tasks,
+        }
     }
 
     /// Waits until one of its tasks has panicked, and returns its name.

@@ -19,7 +19,9 @@ use crate::json_text::BoundedList;
 use crate::limits::{PRODUCE_BYTES_MAX, RECORDS_PER_PRODUCE_MAX};
 use crate::metadata::{find_partition, with_partition};
 use crate::reading::{CollectedRecord, OffsetRead, counted_bytes, read_from, with_read_parameters};
-use crate::writing::{ProduceResponseV2, SchemaIds, TopicAppender, respond_with_receipts};
+use crate::writing::{
+    ProduceResponseV2, SchemaIds, TopicAppender, check_conversions, respond_with_receipts,
+};
 
 /// The header of a read's response with the offset of the next read.
 const NEXT_OFFSET: &str = "ottla-next-offset";
@@ -94,6 +96,7 @@ async fn write_events(state: RestState, mut request: HttpRequest) -> HttpResult<
     };
     let appender = TopicAppender::open(&state, caller, request.parameter("topic")).await?;
     query.partition.map(|index| find_partition(&appender.topic, index)).transpose()?;
+    check_conversions(&state, &records)?;
     let outcomes = appender.append(records).await.outcomes().await;
     Ok(respond_with_receipts(&request, outcomes, SchemaIds::default()))
 }

@@ -1,10 +1,12 @@
 //! The produce of v2 and of v3, and the metadata of v2.
 
 use anyhow::{Context, Result, ensure};
-use ottla_route_kit::SeparatedStream;
+use ottla_registry::Registry;
+use ottla_route_kit::{MemoryBroker, SeparatedStream};
 use serde_json::{Value, json};
 
 use super::{column, media_type, produce, produce_numbers, start};
+use crate::{RestState, http_api};
 
 #[tokio::test]
 async fn metadata_shows_topics_and_offsets() -> Result<()> {
@@ -60,6 +62,28 @@ async fn a_bad_record_fails_alone() -> Result<()> {
     ensure!(!stored.to_string().contains("DecodeError"), "{stored}");
     let message = produce(&rest, "json", "bytes", &json!({"records": [7]})).await?.error(422)?;
     ensure!(message.contains("expected an object"), "{message}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_setting_refuses_a_whole_list_for_one_unconvertible_record() -> Result<()> {
+    let broker = MemoryBroker::start().await?;
+    let mut state = RestState::start(broker.service(), Registry::new(broker.service()));
+    state.rejects_whole_batch = true;
+    let rest = broker.serve(http_api(state));
+    broker.create_topic("whole", 1, &[]).await?;
+    for (format, good, bad) in
+        [("binary", json!("YQ=="), json!("!")), ("avro", json!(1), json!("a"))]
+    {
+        let body = json!({"value_schema": "\"int\"", "records": [{"value": good}, {"value": bad}]});
+        let message = produce(&rest, format, "whole", &body).await?.error(42203)?;
+        ensure!(message.contains("index 1"), "{message}");
+    }
+    let events = json!([{"specversion": "1.0", "id": "1", "source": "s", "type": "t"}, {}]);
+    let as_batch = rest.header("content-type", "application/cloudevents-batch+json");
+    as_batch.post("/topics/whole/events", &events).await?.error(42208)?;
+    produce_numbers(&rest, "whole", 0..2, 1).await?;
+    ensure!(rest.get("/topics/whole/partitions/0/offsets").await?.json(200)?["end_offset"] == 2);
     Ok(())
 }
 

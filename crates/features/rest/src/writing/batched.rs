@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use super::fields::{
     RecordEncoder, SentHeaders, data_bytes, header_bytes, malformed, timestamp_of, unconvertible,
 };
-use super::{SchemaIds, TopicAppender, respond_with_receipts};
+use super::{SchemaIds, TopicAppender, check_conversions, respond_with_receipts};
 use crate::RestState;
 use crate::errors::{KEY_SCHEMA_MISSING, UNPROCESSABLE, VALUE_SCHEMA_MISSING, failure};
 use crate::formats::EmbeddedFormat;
@@ -81,6 +81,7 @@ pub async fn produce(state: RestState, mut request: HttpRequest) -> HttpResult<H
         None => (parsed.records, SchemaIds::default()),
         Some(_) => Box::pin(encode(&state, &request, parsed, format)).await?,
     };
+    check_conversions(&state, &records)?;
     let outcomes = appender.append(records).await.outcomes().await;
     Ok(respond_with_receipts(&request, outcomes, ids))
 }

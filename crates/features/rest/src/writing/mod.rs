@@ -24,7 +24,7 @@ pub use appender::TopicAppender;
 pub use batched::SentRecordV2;
 pub use channels::ProducerChannels;
 pub use fields::{RecordEncoder, SentHeaders, malformed};
-pub use receipts::{ProduceResponseV2, SchemaIds, respond_with_receipts};
+pub use receipts::{ProduceResponseV2, SchemaIds, check_conversions, respond_with_receipts};
 
 use self::batched::ProduceRequestV2;
 use self::streamed_record::{StreamedReceipt, StreamedRecord};

@@ -2,10 +2,12 @@
 
 use axum::http::StatusCode;
 use ottla_http_server::{HttpError, HttpRequest, HttpResponse, HttpResult};
+use ottla_service::records::NewRecord;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::appender::DurableRecord;
+use crate::RestState;
 use crate::errors::{KAFKA_ERROR, RECORD_REFUSED, RECORD_TOO_LARGE};
 
 /// The outcome of each record, in the order of the request. If none is stored, the status is that of the first error.
@@ -36,6 +38,15 @@ struct RecordOutcomeV2 {
 pub struct SchemaIds {
     pub key: Option<i32>,
     pub value: Option<i32>,
+}
+
+/// Refuses a list with a record that could not be converted, if the settings say so.
+pub fn check_conversions(state: &RestState, records: &[HttpResult<NewRecord>]) -> HttpResult<()> {
+    let mut numbered = records.iter().enumerate();
+    let failure = numbered.find_map(|(place, record)| Some((place, record.as_ref().err()?)));
+    let Some((place, error)) = failure.filter(|_| state.rejects_whole_batch) else { return Ok(()) };
+    let message = format!("the record at index {place}: {error}; no record is stored");
+    Err(HttpError { message, ..error.clone() })
 }
 
 /// Responds with the outcomes of records.
