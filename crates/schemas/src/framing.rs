@@ -13,7 +13,7 @@ use std::borrow::Cow;
 
 use crate::limits::MESSAGE_INDEXES_MAX;
 use crate::varint::{read_zigzag, write_zigzag};
-use crate::{PayloadError, Schema, SchemaFormat, SchemaKey, SchemaPayload};
+use crate::{EncodedPayload, PayloadError, Schema, SchemaFormat, SchemaKey, SchemaPayload};
 
 /// The header that names the schema of a record's key.
 pub const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
@@ -113,7 +113,18 @@ pub fn encode(
     json: &str,
     message: Option<&str>,
 ) -> Result<Vec<u8>, PayloadError> {
-    let payload = schema.encode(json, message)?;
+    Ok(with_prefix(schema, id, schema.encode(json, message)?))
+}
+
+/// The same with the first message of Protobuf. An Avro record drops the members that it has no field for, as in Java.
+pub fn encode_known_fields(schema: &Schema, id: i32, json: &str) -> Result<Vec<u8>, PayloadError> {
+    match schema.as_avro() {
+        Some(avro) => Ok(with_prefix(schema, id, avro.encode_known_fields(json)?)),
+        None => encode(schema, id, json, None),
+    }
+}
+
+fn with_prefix(schema: &Schema, id: i32, payload: EncodedPayload) -> Vec<u8> {
     let mut data = Vec::with_capacity(payload.bytes.len() + 8);
     data.push(MAGIC_ID);
     data.extend(id.to_be_bytes());
@@ -121,7 +132,7 @@ pub fn encode(
         write_indexes(&mut data, &payload.message_indexes);
     }
     data.extend(payload.bytes);
-    Ok(data)
+    data
 }
 
 fn with_payload<T>(

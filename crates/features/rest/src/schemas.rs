@@ -76,7 +76,7 @@ impl WriterSchema {
     /// The bytes of a JSON value, behind the id of the schema.
     pub fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
         let json = str::from_utf8(json).map_err(|error| error.to_string())?;
-        let encoded = framing::encode(&self.schema, self.id, json, None);
+        let encoded = framing::encode_known_fields(&self.schema, self.id, json);
         encoded.map(Bytes::from).map_err(|error| error.to_string())
     }
 }

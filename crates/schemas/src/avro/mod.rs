@@ -27,7 +27,7 @@ use self::reader::AvroReader;
 use self::resolution::{AvroPair, AvroResolution};
 pub use self::rows::AvroRowPlan;
 use self::types::{AvroKind, AvroTypeId, AvroTypes};
-use self::writer::AvroWriter;
+use self::writer::{AvroWriter, ExtraMembers};
 use crate::json::{self, excerpt};
 use crate::{
     EncodedPayload, Incompatibility, PayloadError, ReferencedSchema, SchemaError, SchemaPayload,
@@ -137,9 +137,23 @@ impl AvroSchema {
         json: &str,
         _message: Option<&str>,
     ) -> Result<EncodedPayload, PayloadError> {
+        self.encode_with(json, ExtraMembers::Refused)
+    }
+
+    /// Drops the members that a record lacks, unless another reading of a union keeps all of them.
+    pub fn encode_known_fields(&self, json: &str) -> Result<EncodedPayload, PayloadError> {
+        let whole = self.encode_with(json, ExtraMembers::Refused);
+        whole.or_else(|_| self.encode_with(json, ExtraMembers::Dropped))
+    }
+
+    fn encode_with(
+        &self,
+        json: &str,
+        extra_members: ExtraMembers,
+    ) -> Result<EncodedPayload, PayloadError> {
         let value = json::parse(json)?;
         let budget = WorkBudget::for_conversion(json.len());
-        let bytes = AvroWriter::write(&self.types, self.root, &value, budget)?;
+        let bytes = AvroWriter::write(&self.types, self.root, &value, extra_members, budget)?;
         Ok(EncodedPayload { message_indexes: Vec::new(), bytes })
     }
 }

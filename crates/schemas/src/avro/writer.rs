@@ -1,7 +1,8 @@
 //! From Avro's JSON encoding to its binary encoding.
 //!
 //! The writer accepts more than the specification's JSON. A field with a default may be absent. A
-//! union's value needs no branch name if exactly one branch fits it.
+//! union's value needs no branch name if exactly one branch fits it. On request, the
+//! members that a record lacks are dropped.
 
 use std::str::FromStr;
 
@@ -21,8 +22,16 @@ const EXACT_DOUBLE_MAX: f64 = (1_u64 << 53) as f64;
 /// The steps for a branch that does not fit, which builds an error.
 const MISFIT_STEPS: u64 = 4;
 
+/// The treatment of members that their record has no field for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ExtraMembers {
+    Refused,
+    Dropped,
+}
+
 pub struct AvroWriter<'a> {
     types: &'a AvroTypes,
+    extra_members: ExtraMembers,
     budget: WorkBudget,
     out: Vec<u8>,
 }
@@ -41,13 +50,14 @@ impl<'a> AvroWriter<'a> {
         types: &'a AvroTypes,
         root: AvroTypeId,
         value: &JsonValue,
+        extra_members: ExtraMembers,
         budget: WorkBudget,
     ) -> DatumResult<Vec<u8>> {
         if types[root].primitive() == Some(AvroPrimitive::Bytes) {
             // Serializers write a value of the schema "bytes" without its length.
             return as_bytes(value).ok_or_else(|| misfit(&types[root], value));
         }
-        let mut writer = Self { types, budget, out: Vec::new() };
+        let mut writer = Self { types, extra_members, budget, out: Vec::new() };
         writer.value(root, value, AvroNesting { depth: 0, is_default: false })?;
         Ok(writer.out)
     }
@@ -105,7 +115,8 @@ impl<'a> AvroWriter<'a> {
         members: &JsonObject,
         nesting: AvroNesting,
     ) -> DatumResult {
-        for key in members.keys().filter(|_| !nesting.is_default) {
+        let refuses_extra = self.extra_members == ExtraMembers::Refused && !nesting.is_default;
+        for key in members.keys().filter(|_| refuses_extra) {
             self.budget.spend(1)?;
             if record.field(key).is_none() {
                 let reason = format!("the record {} has no such field", record.naming.name.full());
@@ -170,7 +181,7 @@ impl<'a> AvroWriter<'a> {
         let mut misfits = Vec::new();
         for (position, id) in branches.iter().enumerate() {
             self.budget.spend(1)?;
-            if !has_json_type_of(&self.types[*id], value) {
+            if !has_json_type_of(&self.types[*id], value) || self.drops_all(*id, value, nesting)? {
                 continue;
             }
             let end = self.out.len();
@@ -196,6 +207,20 @@ impl<'a> AvroWriter<'a> {
             Some(reason) => reason,
             None => self.no_branch(branches, value),
         })
+    }
+
+    /// True if a record would drop every member of an object. That is a misspelt name of a branch, not such a record.
+    fn drops_all(
+        &mut self,
+        id: AvroTypeId,
+        value: &JsonValue,
+        nesting: AvroNesting,
+    ) -> DatumResult<bool> {
+        let drops = self.extra_members == ExtraMembers::Dropped && !nesting.is_default;
+        let AvroKind::Record(record) = &self.types[id].kind else { return Ok(false) };
+        let Some(members) = value.as_object().filter(|_| drops) else { return Ok(false) };
+        self.budget.spend(members.len() as u64)?;
+        Ok(!members.is_empty() && members.keys().all(|key| record.field(key).is_none()))
     }
 
     /// The branch that an object of one member names, by its full name or a unique simple name.

@@ -115,6 +115,31 @@ async fn a_stream_names_schemas_in_every_way(rest: &ApiClient) -> Result<()> {
 }
 
 #[tokio::test]
+async fn an_avro_record_drops_extra_members_but_no_whole_value() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("extra", 1, &[]).await?;
+    let inner = json!({"type": "record", "name": "In", "fields": [{"name": "n", "type": "int", "default": 0}]});
+    let schema = json!({"type": "record", "name": "Out", "fields": [{"name": "in", "type": ["null", inner]}]});
+    let values = [
+        json!({"in": {"In": {"n": 1, "x": 2}}, "y": [3]}),
+        json!({"in": {"n": 2, "x": 2}}),
+        json!({"in": {"Misspelt": {"n": 3}}}),
+        json!({"y": 4}),
+    ];
+    let records = values.map(|value| json!({"value": value}));
+    let body = json!({"value_schema": schema.to_string(), "records": records});
+    let stored = produce(&rest, "avro", "extra", &body).await?.json(200)?;
+    ensure!(
+        column(&stored["offsets"], "error_code") == json!([null, null, 42203, 42203]),
+        "{stored}"
+    );
+    let read = rest.get("/topics/extra/partitions/0/records?format=avro").await?.json(200)?;
+    let expected = [1, 2].map(|number| json!({"in": {"In": {"n": number}}}));
+    ensure!(column(&read["records"], "value") == json!(expected), "{read}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn validation_refuses_one_record() -> Result<()> {
     let (broker, rest) = start().await?;
     let registry = Registry::new(broker.service());
