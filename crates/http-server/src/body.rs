@@ -1,8 +1,11 @@
 //! The body of a request: as a whole under the memory budget, or as a stream.
+//!
+//! Its reader gets the decoded bytes, so limits and the budget apply after decompression.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
@@ -13,16 +16,38 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::activity::ConnectionActivity;
 use crate::caller::HttpCaller;
 use crate::error::{HttpError, HttpResult};
+use crate::gzip::{GZIP_FIRST_BYTE, GzipDecoder};
 use crate::limits::{
-    BODY_RATE_MIN, BODY_TIME_MIN, DISCARD_TIME_MAX, SMALL_BODY_BYTES, STREAM_SILENCE_MAX,
+    BODY_RATE_MIN, BODY_TIME_MIN, DISCARD_TIME_MAX, GZIP_DECODER_BYTES, SMALL_BODY_BYTES,
+    STREAM_SILENCE_MAX,
 };
 use crate::memory::{HttpReservation, in_time, too_large};
+use crate::text::TextDecoder;
 
 /// The unread part of a body. When it is dropped, the connection gets the rest, to [`discard`] it.
 pub(crate) struct PendingBody {
     /// `None` after its end.
     incoming: Option<Incoming>,
     activity: Arc<ConnectionActivity>,
+    compression: BodyCompression,
+    /// `None`: its reader wants the bytes as they are.
+    text: Option<TextDecoder>,
+}
+
+/// The compression of a body, as far as it is known.
+#[derive(Default)]
+enum BodyCompression {
+    #[default]
+    Plain,
+    /// The header names gzip. Some clients send it with a plain body, so the first byte decides.
+    Announced,
+    Gzip(Box<CompressedBody>),
+}
+
+struct CompressedBody {
+    decoder: GzipDecoder,
+    /// The memory of the decoder, from its first piece on.
+    memory: Option<HttpReservation>,
 }
 
 /// A complete body with its memory.
@@ -32,20 +57,92 @@ pub(crate) struct WholeBody {
 }
 
 impl PendingBody {
-    pub fn new(incoming: Incoming, activity: Arc<ConnectionActivity>) -> Self {
-        Self { incoming: Some(incoming).filter(|body| !body.is_end_stream()), activity }
+    pub fn new(incoming: Incoming, headers: &HeaderMap, activity: Arc<ConnectionActivity>) -> Self {
+        let incoming = Some(incoming).filter(|body| !body.is_end_stream());
+        let compression = match names_gzip(headers) {
+            true => BodyCompression::Announced,
+            false => BodyCompression::Plain,
+        };
+        Self { incoming, activity, compression, text: None }
     }
 
+    /// Whether the client has nothing more to send.
     pub fn is_empty(&self) -> bool {
         self.incoming.is_none()
     }
 
     pub fn take(&mut self) -> Self {
-        Self { incoming: self.incoming.take(), activity: Arc::clone(&self.activity) }
+        Self {
+            incoming: self.incoming.take(),
+            activity: Arc::clone(&self.activity),
+            compression: std::mem::take(&mut self.compression),
+            text: self.text.take(),
+        }
     }
 
-    /// Cancel safe.
-    async fn next_chunk(&mut self) -> HttpResult<Option<Bytes>> {
+    /// Makes it return UTF-8 without a byte order mark.
+    pub fn decode_as_text(&mut self) {
+        self.text.get_or_insert_default();
+    }
+
+    fn is_compressed(&self) -> bool {
+        matches!(self.compression, BodyCompression::Gzip(_))
+    }
+
+    /// Gives up the rest after an error.
+    fn abandon(&mut self) {
+        self.incoming = None;
+        self.compression = BodyCompression::Plain;
+        self.text = None;
+    }
+
+    /// The next decoded bytes. Cancel safe.
+    async fn next_chunk(&mut self, caller: &HttpCaller) -> HttpResult<Option<Bytes>> {
+        while let Some(mut chunk) = self.next_plain(caller).await? {
+            if let Some(text) = &mut self.text {
+                chunk = text.decode(chunk)?;
+            }
+            if !chunk.is_empty() {
+                return Ok(Some(chunk));
+            }
+        }
+        self.text.take().map_or(Ok(()), |text| text.finish())?;
+        Ok(None)
+    }
+
+    /// The next bytes after decompression, which may be none. Cancel safe.
+    async fn next_plain(&mut self, caller: &HttpCaller) -> HttpResult<Option<Bytes>> {
+        loop {
+            if let BodyCompression::Gzip(body) = &mut self.compression
+                && !body.decoder.needs_input()
+            {
+                if body.memory.is_none() {
+                    body.memory = Some(caller.reserve(GZIP_DECODER_BYTES).await?);
+                }
+                // One chunk of the socket can have thousands of pieces.
+                tokio::task::coop::consume_budget().await;
+                return body.decoder.next_piece().map(Some);
+            }
+            let Some(chunk) = self.next_sent().await? else {
+                if let BodyCompression::Gzip(body) = std::mem::take(&mut self.compression) {
+                    body.decoder.finish()?;
+                }
+                return Ok(None);
+            };
+            if let (BodyCompression::Announced, Some(first)) = (&self.compression, chunk.first()) {
+                let body = CompressedBody { decoder: GzipDecoder::default(), memory: None };
+                self.compression = match *first {
+                    GZIP_FIRST_BYTE => BodyCompression::Gzip(Box::new(body)),
+                    _ => BodyCompression::Plain,
+                };
+            }
+            let BodyCompression::Gzip(body) = &mut self.compression else { return Ok(Some(chunk)) };
+            body.decoder.push(chunk);
+        }
+    }
+
+    /// The next bytes of the client. Cancel safe.
+    async fn next_sent(&mut self) -> HttpResult<Option<Bytes>> {
         while let Some(incoming) = &mut self.incoming {
             let frame = incoming.frame().await;
             if incoming.is_end_stream() || !matches!(frame, Some(Ok(_))) {
@@ -76,8 +173,11 @@ impl PendingBody {
         let mut bytes = Vec::new();
         let mut deadline = Instant::now() + BODY_TIME_MIN;
         while let Some(chunk) =
-            timeout_at(deadline, self.next_chunk()).await.map_err(too_slow)??
+            timeout_at(deadline, self.next_chunk(caller)).await.map_err(too_slow)??
         {
+            let may_grow =
+                self.is_compressed() || self.text.as_ref().is_some_and(TextDecoder::may_grow);
+            let length = if may_grow { bytes_max } else { length };
             let received = bytes.len() + chunk.len();
             if received > length {
                 return Err(too_large(bytes_max));
@@ -109,6 +209,16 @@ impl Drop for PendingBody {
             self.activity.leave_unread(incoming);
         }
     }
+}
+
+/// Other codings are ignored: clients also send such things as the name of a character set there.
+fn names_gzip(headers: &HeaderMap) -> bool {
+    let values = headers.get_all(header::CONTENT_ENCODING).iter();
+    let mut codings =
+        values.filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(','));
+    codings.any(|coding| {
+        ["gzip", "x-gzip"].iter().any(|name| coding.trim().eq_ignore_ascii_case(name))
+    })
 }
 
 fn too_slow(_: tokio::time::error::Elapsed) -> HttpError {
@@ -149,7 +259,7 @@ impl BodyChunks {
     pub async fn next(&mut self) -> Option<HttpResult<Bytes>> {
         let chunk = self.next_in_time().await;
         if chunk.is_err() {
-            self.body.incoming = None;
+            self.body.abandon();
             self.unchecked = None;
         }
         chunk.transpose()
@@ -157,22 +267,25 @@ impl BodyChunks {
 
     async fn next_in_time(&mut self) -> HttpResult<Option<Bytes>> {
         if self.unchecked.is_none() {
-            if self.body.is_empty() {
-                return Ok(None);
-            }
             self.unchecked = self.receive().await?;
         }
-        self.caller.check_lateness().await?;
+        if self.unchecked.is_some() {
+            self.caller.check_lateness().await?;
+        }
         Ok(self.unchecked.take())
     }
 
     async fn receive(&mut self) -> HttpResult<Option<Bytes>> {
+        if self.body.is_empty() && !self.body.is_compressed() {
+            // The body is complete, whatever happens to its login or its node.
+            return self.body.next_chunk(&self.caller).await;
+        }
         let activity = Arc::clone(&self.body.activity);
         let deadline = *self.silent_since.get_or_insert_with(Instant::now) + STREAM_SILENCE_MAX;
         let chunk = tokio::select! {
             biased;
             end = activity.until_ended() => Err(end.into()),
-            chunk = timeout_at(deadline, self.body.next_chunk()) => chunk.map_err(too_slow).flatten(),
+            chunk = timeout_at(deadline, self.body.next_chunk(&self.caller)) => chunk.map_err(too_slow).flatten(),
         };
         self.silent_since = None;
         chunk

@@ -88,7 +88,7 @@ impl HttpConnection {
         let began = Instant::now();
         let arrival = RequestArrival::new(self.lost_sessions, Arc::clone(&self.input));
         let (head, body) = request.into_parts();
-        let body = PendingBody::new(body, Arc::clone(&self.activity));
+        let body = PendingBody::new(body, &head.headers, Arc::clone(&self.activity));
         let awaits_continue = head.headers.contains_key(header::EXPECT);
         let found = self.port.api.find(&head.method, PrefixedPath::of(head.uri.path()).rest);
         let served = found.as_ref().ok().map(|found| found.served);

@@ -22,6 +22,7 @@
 //! | `dispatch`, `lateness` | the way of one request; the refusal of a late one |
 //! | `table`, `route`, `path`, `namespace_prefix`, `openapi` | the operations of an API, and their description |
 //! | `request`, `body`, `caller`, `memory` | a request as its handler sees it |
+//! | `gzip`, `text` | the decoding of a body: its compression, and its byte order mark |
 //! | `gate`, `logins`, `hosts`, `credentials` | origins, hosts and logins |
 //! | `error`, `media`, [`limits`] | error objects, media types and bounds |
 
@@ -33,6 +34,7 @@ mod credentials;
 mod dispatch;
 mod error;
 mod gate;
+mod gzip;
 mod hosts;
 mod lateness;
 pub mod limits;
@@ -48,6 +50,7 @@ mod roster;
 mod route;
 mod server;
 mod table;
+mod text;
 
 pub use body::BodyChunks;
 pub use caller::HttpCaller;

@@ -46,6 +46,12 @@ pub const ANSWERS_BYTES: ScaledBound = ScaledBound::new(16 << 20, 128 << 20);
 /// A body or a response up to this length counts as part of its connection, and never waits for memory.
 pub const SMALL_BODY_BYTES: usize = 16 << 10;
 
+/// The plain bytes of one step of decompression. A task yields after at most 128 steps.
+pub const GZIP_PIECE_BYTES: usize = 16 << 10;
+
+/// The memory of a body's decompression: its window of 32 KiB, its tables and one piece.
+pub const GZIP_DECODER_BYTES: usize = 64 << 10;
+
 /// The wait for memory, after which a request gets 503.
 pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(30);
 

@@ -139,10 +139,10 @@ impl HttpRequest {
         self.query_value(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// Reads the body. It counts against the memory budget until the request is dropped.
+    /// Reads the body, and decompresses it. It counts against the memory budget until the request is dropped.
     ///
     /// # Errors
-    /// 413 beyond `bytes_max`, 408 for a slow client, 503 without memory, and 401 if the login ends meanwhile.
+    /// 413 beyond `bytes_max`, 400 for invalid gzip, 408 for a slow client, 503 without memory, and 401 if the login ends meanwhile.
     pub async fn read_body(&mut self, bytes_max: usize) -> HttpResult<Bytes> {
         let body = tokio::select! {
             biased;
@@ -153,12 +153,21 @@ impl HttpRequest {
         Ok(body.bytes)
     }
 
+    /// Reads a body of text, as UTF-8 without a byte order mark.
+    ///
+    /// # Errors
+    /// Those of [`read_body`](Self::read_body), and 400 for invalid UTF-16.
+    pub async fn read_text(&mut self, bytes_max: usize) -> HttpResult<Bytes> {
+        self.body.decode_as_text();
+        self.read_body(bytes_max).await
+    }
+
     /// Reads the body as a JSON object.
     ///
     /// # Errors
     /// Those of [`read_body`](Self::read_body), 422 for an empty body, and 400 for an invalid one.
     pub async fn read_json<T: DeserializeOwned>(&mut self, bytes_max: usize) -> HttpResult<T> {
-        let body = self.read_body(bytes_max).await?;
+        let body = self.read_text(bytes_max).await?;
         match body.trim_ascii() {
             b"" | b"null" => Err(HttpError::of_code(422, "this request needs a JSON object")),
             // serde also reads a struct from an array.
@@ -169,8 +178,9 @@ impl HttpRequest {
         }
     }
 
-    /// The body as a stream, which may outlive the handler in a streamed response.
+    /// A body of text as a stream, which may outlive the handler in a streamed response.
     pub fn take_body(&mut self) -> BodyChunks {
+        self.body.decode_as_text();
         BodyChunks::new(self.body.take(), self.caller.clone())
     }
 

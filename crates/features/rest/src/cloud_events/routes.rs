@@ -64,7 +64,11 @@ pub fn add_routes(table: &mut RouteTable<RestState>) {
 
 async fn write_events(state: RestState, mut request: HttpRequest) -> HttpResult<HttpResponse> {
     let query: EventQuery = request.query()?;
-    let body = request.read_body(PRODUCE_BYTES_MAX).await?;
+    let body = match request.content_type() {
+        Some(EVENT_JSON | EVENT_BATCH_JSON) => request.read_text(PRODUCE_BYTES_MAX).await?,
+        // The data of an event keeps all its bytes.
+        _ => request.read_body(PRODUCE_BYTES_MAX).await?,
+    };
     let caller = request.caller();
     let bytes = Some(body.len());
     let record_of = move |event: Result<CloudEvent, String>| {

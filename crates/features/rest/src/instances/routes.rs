@@ -124,7 +124,7 @@ fn add_offset_routes(table: &mut RouteTable<RestState>) {
 
 /// The object in the body of a request, if it has one.
 async fn read_optional<T: DeserializeOwned>(request: &mut HttpRequest) -> HttpResult<Option<T>> {
-    let body = request.read_body(REQUEST_BYTES_MAX).await?;
+    let body = request.read_text(REQUEST_BYTES_MAX).await?;
     match body.trim_ascii() {
         b"" | b"null" => Ok(None),
         [b'[', ..] => Err(failure(UNPROCESSABLE, "the body must be a JSON object")),

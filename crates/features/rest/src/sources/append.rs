@@ -122,7 +122,7 @@ struct TopicWriterSchemas {
 }
 
 pub async fn append(state: RestState, mut request: HttpRequest) -> HttpResult<HttpResponse> {
-    let body = request.read_body(PRODUCE_BYTES_MAX).await?;
+    let body = request.read_text(PRODUCE_BYTES_MAX).await?;
     match Box::pin(store(&state, &request, body)).await {
         Ok(appended) => Ok(request.json(&appended)),
         Err(failed) => failed.respond(&request),

@@ -2,6 +2,7 @@
 
 mod events;
 mod instances;
+mod listener;
 mod queues;
 mod reads;
 mod schemas;

@@ -68,7 +68,7 @@ struct ParsedProduce {
 pub async fn produce(state: RestState, mut request: HttpRequest) -> HttpResult<HttpResponse> {
     let format = request.content_type().and_then(EmbeddedFormat::of_media_type);
     let format = format.unwrap_or(EmbeddedFormat::Binary);
-    let body = request.read_body(PRODUCE_BYTES_MAX).await?;
+    let body = request.read_text(PRODUCE_BYTES_MAX).await?;
     let caller = request.caller();
     let parsing = state.backend.convert(caller, Some(body.len()), move || parse(&body, format));
     let mut parsed = parsing.await?;

@@ -90,7 +90,10 @@ pub async fn produce(state: RestState, mut request: HttpRequest) -> HttpResult<H
         reserved_bytes: 0,
     };
     let parts = stream::unfold(source, |mut source| async move {
-        let part = source.read_part().await?;
+        let service = source.state.backend.service.clone();
+        let caller = source.caller.clone();
+        // A compressed stream can be long, and have no record.
+        let part = service.timed(&caller, Box::pin(source.read_part())).await?;
         let answers = Box::pin(source.append(part)).await;
         Some((answers, source))
     });
