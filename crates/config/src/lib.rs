@@ -62,8 +62,8 @@ pub use reference::reference_markdown;
 pub use settings::{
     Admin, Audiences, Cache, Config, Console, Controller, Fetch, IcebergSettings, Kafka,
     KafkaAddressing, KafkaSecurity, Log, LogFormat, Monitoring, NameList, Node, Oauth, ObjectStore,
-    Produce, RegistrySettings, RestSettings, Rpc, RpcTls, SaslMechanisms, Security, SuperUsers,
-    Sweep, Tls, settings,
+    OriginList, Produce, RegistrySettings, RestSettings, Rpc, RpcTls, SaslMechanisms, Security,
+    SuperUsers, Sweep, Tls, settings,
 };
 pub use source::meaning::read_secret;
 pub use text_file::read_text;

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::activity::ConnectionActivity;
 use crate::body::{PendingBody, discard};
 use crate::caller::HttpCaller;
+use crate::cors::PageGrant;
 use crate::credentials::HttpPeer;
 use crate::error::{HttpError, HttpResponse, HttpResult};
 use crate::gate::{GateRequest, HttpGate, HttpSecurity};
@@ -99,6 +100,8 @@ impl HttpConnection {
         let error_type = error_type.or(api_types.first().copied()).unwrap_or(media::JSON);
         let mut client = self.anonymous.key();
         let uri = head.uri.clone();
+        let origins = &self.port.gate.origins;
+        let grant = origins.grant(&head.headers);
         let admitted = self.admit(&head, served).await;
         let is_over_limit =
             admitted.as_ref().is_err_and(|refusal| refusal.status == StatusCode::TOO_MANY_REQUESTS);
@@ -114,7 +117,7 @@ impl HttpConnection {
             }
             (Ok(_), Err(miss)) => {
                 drop(body);
-                missed(miss, error_type)
+                missed(miss, &head, grant.as_ref(), error_type)
             }
             (Err(refusal), _) => {
                 drop(body);
@@ -136,6 +139,7 @@ impl HttpConnection {
         // Responses have users' text, which a browser must never take for a page.
         let no_sniffing = HeaderValue::from_static("nosniff");
         response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, no_sniffing);
+        origins.add_headers(grant, response.headers_mut());
         self.count(served, response.status(), began);
         ClientResponse { response, client }
     }
@@ -176,7 +180,9 @@ impl HttpConnection {
         self.port.gate.check_origin(request)?;
         let mut caller = Caller { api: operation, ..self.anonymous.clone() };
         let is_open = served.is_some_and(|served| matches!(served.action, RouteAction::Describe));
-        if is_open {
+        // Neither a preflight nor a health check has a credential. The answer says no more than the OpenAPI file.
+        let is_options = head.method == Method::OPTIONS && served.is_none();
+        if is_open || is_options {
             return Ok(caller);
         }
         if let Some(login) = self.port.gate.log_in(request).await? {
@@ -320,12 +326,25 @@ fn check_consumed(route: &HttpRoute, content_type: &str) -> HttpResult<()> {
     Err(HttpError::of_code(415, format!("Content-Type is {content_type}; use one of {known}")))
 }
 
-fn missed(miss: RouteMiss, media_type: &'static str) -> HttpResponse {
+/// The response to a request without a route. That includes every OPTIONS.
+fn missed(
+    miss: RouteMiss,
+    head: &Parts,
+    grant: Option<&PageGrant>,
+    media_type: &'static str,
+) -> HttpResponse {
+    let is_options = head.method == Method::OPTIONS;
+    // A page can read the error of a wrong path only after a preflight has succeeded.
+    let needs_no_path = head.uri.path() == "*" || grant.is_some_and(PageGrant::is_preflight);
     match miss {
+        RouteMiss::Path(_) if is_options && needs_no_path => HttpResponse::default(),
         RouteMiss::Path(error) => error.response(media_type),
         RouteMiss::Method(allowed) => {
-            let error = HttpError::of_code(405, format!("this path takes {allowed}"));
-            let mut response = error.response(media_type);
+            let mut response = match is_options {
+                true => HttpResponse::default(),
+                false => HttpError::of_code(405, format!("this path takes {allowed}"))
+                    .response(media_type),
+            };
             let allowed = allowed.try_into().expect("names of methods are valid in a header");
             response.headers_mut().insert(header::ALLOW, allowed);
             response

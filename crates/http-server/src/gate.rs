@@ -10,6 +10,7 @@ use ottla_sasl::limits::FAILURE_DELAY;
 use ottla_sasl::{Authenticator, Login};
 use ottla_telemetry::Metrics;
 
+use crate::cors::AllowedOrigins;
 use crate::credentials::{GateRefusal, HttpPeer, HttpTls};
 use crate::error::{HttpError, HttpResult};
 use crate::hosts::{AllowedHosts, is_cross_site};
@@ -24,6 +25,8 @@ pub struct HttpSecurity {
     pub authenticator: Option<Arc<Authenticator>>,
     /// The names of this node. They matter only without logins.
     pub hosts: AllowedHosts,
+    /// The other sites whose pages may use the listener.
+    pub origins: AllowedOrigins,
 }
 
 /// The parts of a request that the gate reads.
@@ -38,6 +41,7 @@ pub(crate) struct GateRequest<'a> {
 pub(crate) struct HttpGate {
     listener: &'static str,
     pub tls: Option<HttpTls>,
+    pub origins: AllowedOrigins,
     hosts: AllowedHosts,
     logins: Option<LoginCache>,
     /// Writes the refusals, at a bounded rate. It decides nothing.
@@ -49,6 +53,7 @@ impl HttpGate {
         Self {
             listener,
             tls: security.tls,
+            origins: security.origins,
             hosts: security.hosts,
             logins: security.authenticator.map(LoginCache::new),
             audit: Authorizer::fixed(AuthorizerOptions::default(), [], metrics),
@@ -66,13 +71,16 @@ impl HttpGate {
         Some(HttpLoginWatch { login: Arc::clone(login), authenticator })
     }
 
-    /// Refuses a request that a page of another site has caused. A link counts too: the GET of a consumer moves its
+    /// Refuses a request that a page of an unlisted site has caused. A link counts too: the GET of a consumer moves its
     /// position. A browser sends no credential to a rebound name, so a listener with logins allows every host.
     pub fn check_origin(&self, request: GateRequest<'_>) -> HttpResult<()> {
         let headers = request.headers;
         let site = headers.get("sec-fetch-site");
         let is_foreign = site.is_some_and(|site| site == "cross-site" || site == "same-site");
+        let is_listed = self.origins.grant(headers).is_some();
         let checked = match self.logins {
+            Some(_) if is_listed => Ok(()),
+            None if is_listed => self.hosts.check_host(headers, self.tls.as_ref()),
             _ if is_foreign => Err(GateRefusal::cross_site()),
             Some(_) if is_cross_site(headers) => Err(GateRefusal::cross_site()),
             Some(_) => Ok(()),

@@ -30,11 +30,20 @@ impl AllowedHosts {
         headers: &HeaderMap,
         tls: Option<&HttpTls>,
     ) -> Result<(), GateRefusal> {
+        self.check_host(headers, tls)?;
+        if is_cross_site(headers) { Err(GateRefusal::cross_site()) } else { Ok(()) }
+    }
+
+    /// Refuses a request to a name that a stranger may own.
+    pub(crate) fn check_host(
+        &self,
+        headers: &HeaderMap,
+        tls: Option<&HttpTls>,
+    ) -> Result<(), GateRefusal> {
         let is_certified = |host: &str| {
             tls.and_then(|tls| tls.certificates.own()).is_some_and(|own| own.is_valid_for(host))
         };
-        self.check(headers, is_certified).map_err(GateRefusal::unknown_host)?;
-        if is_cross_site(headers) { Err(GateRefusal::cross_site()) } else { Ok(()) }
+        self.check(headers, is_certified).map_err(GateRefusal::unknown_host)
     }
 
     /// Checks the header `Host`. `is_certified` says whether the node's certificate has a name.

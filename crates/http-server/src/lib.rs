@@ -23,13 +23,14 @@
 //! | `table`, `route`, `path`, `namespace_prefix`, `openapi` | the operations of an API, and their description |
 //! | `request`, `body`, `caller`, `memory` | a request as its handler sees it |
 //! | `gzip`, `text` | the decoding of a body: its compression, and its byte order mark |
-//! | `gate`, `logins`, `hosts`, `credentials` | origins, hosts and logins |
+//! | `gate`, `logins`, `hosts`, `cors`, `credentials` | origins, hosts and logins |
 //! | `error`, `media`, [`limits`] | error objects, media types and bounds |
 
 mod activity;
 mod body;
 mod caller;
 mod connection;
+mod cors;
 mod credentials;
 mod dispatch;
 mod error;
@@ -54,6 +55,7 @@ mod text;
 
 pub use body::BodyChunks;
 pub use caller::HttpCaller;
+pub use cors::AllowedOrigins;
 pub use credentials::{GateRefusal, HttpPeer, HttpTls};
 pub use error::{HttpError, HttpResponse, HttpResult};
 pub use gate::HttpSecurity;

@@ -74,6 +74,9 @@ pub const LOGIN_MEMORY_TIME: Duration = Duration::from_secs(60);
 /// The time that requests in flight get at a stop. The broker needs the rest of a node's 20 s.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
+/// The time for which a browser remembers the answer to a preflight. Each request still has its origin checked.
+pub const PREFLIGHT_CACHE_TIME: Duration = Duration::from_secs(600);
+
 /// The pause after a failed accept.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

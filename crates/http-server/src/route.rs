@@ -216,6 +216,11 @@ impl HttpRoute {
         Self { changes_state: true, ..self }
     }
 
+    /// Whether it also answers HEAD. A GET that changes something does not, because its result would be lost.
+    pub(crate) fn answers_head(&self) -> bool {
+        self.method == Method::GET && !self.changes_state
+    }
+
     /// The quotas that must have room before the handler runs. The default is that of requests.
     pub fn quota(self, quota: QuotaUse) -> Self {
         Self { quota, ..self }

@@ -164,17 +164,22 @@ impl HttpApi {
             segments = rest;
         }
         let at_path = || self.routes.iter().filter(|served| served.route.pattern.matches(segments));
-        if let Some(served) = at_path().find(|served| served.route.method == method) {
+        let exact = at_path().find(|served| served.route.method == method);
+        let as_get =
+            || at_path().find(|served| method == Method::HEAD && served.route.answers_head());
+        if let Some(served) = exact.or_else(as_get) {
             parameters.extend(served.route.pattern.capture(segments));
             return Ok(FoundRoute { served, parameters });
         }
         let mut methods: Vec<_> = at_path().map(|served| served.route.method.as_str()).collect();
-        methods.sort_unstable();
-        methods.dedup();
         if methods.is_empty() {
             let text = format!("this API has no such path; see {}", openapi::PATH);
             return Err(RouteMiss::Path(HttpError::of_code(404, text)));
         }
+        methods.extend(at_path().any(|served| served.route.answers_head()).then_some("HEAD"));
+        methods.push("OPTIONS");
+        methods.sort_unstable();
+        methods.dedup();
         Err(RouteMiss::Method(methods.join(", ")))
     }
 }
@@ -218,6 +223,7 @@ mod tests {
         ] {
             assert_eq!(outcome(Method::GET, path), expected, "{path}");
         }
-        assert_eq!(outcome(Method::POST, "/things/-"), "GET, PUT");
+        assert_eq!(outcome(Method::POST, "/things/-"), "GET, HEAD, OPTIONS, PUT");
+        assert_eq!(outcome(Method::HEAD, "/things/-"), "all");
     }
 }

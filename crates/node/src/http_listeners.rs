@@ -13,7 +13,7 @@ use ottla_broker::limits::FILES_KEPT;
 use ottla_config::{Config, Role};
 use ottla_env::net::Bound;
 use ottla_http_server::limits::CONNECTIONS;
-use ottla_http_server::{HttpApi, HttpMemory, HttpServer, HttpServerParts};
+use ottla_http_server::{AllowedOrigins, HttpApi, HttpMemory, HttpServer, HttpServerParts};
 
 use crate::feature::{HttpApiKind, HttpSources, ListenerTasks, NodeFeatures};
 use crate::limits::HTTP_FILES_SHARE;
@@ -22,7 +22,7 @@ use crate::security::NodeSecurity;
 use crate::start_error::NodeStartError;
 
 /// The settings of one listener.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct HttpListenerOptions {
     /// Its API.
     pub api: HttpApiKind,
@@ -30,6 +30,8 @@ pub struct HttpListenerOptions {
     pub listen: SocketAddr,
     /// Whether the node starts without it when its port is in use.
     pub is_optional: bool,
+    /// The other sites whose pages may use it.
+    pub origins: AllowedOrigins,
 }
 
 impl HttpListenerOptions {
@@ -42,14 +44,19 @@ impl HttpListenerOptions {
         ];
         let all = all.into_iter().filter(|_| config.node.roles.has(Role::Broker));
         all.filter_map(|(api, listen, is_optional)| {
-            Some(Self { api, listen: listen?, is_optional })
+            let origins = match api {
+                HttpApiKind::Registry => config.registry.allowed_origins.0.clone(),
+                HttpApiKind::Rest => config.rest.allowed_origins.0.clone(),
+                HttpApiKind::Iceberg => Vec::new(),
+            };
+            Some(Self { api, listen: listen?, is_optional, origins: AllowedOrigins(origins) })
         })
         .collect()
     }
 
     /// `None`, with a warning, if the listener is optional and its port is in use.
-    fn excuse<T>(self, result: io::Result<T>) -> Result<Option<T>, NodeStartError> {
-        let Self { api, listen, is_optional } = self;
+    fn excuse<T>(&self, result: io::Result<T>) -> Result<Option<T>, NodeStartError> {
+        let Self { api, listen, is_optional, .. } = *self;
         match result {
             Ok(value) => Ok(Some(value)),
             Err(error) if is_optional && error.kind() == io::ErrorKind::AddrInUse => {
@@ -90,9 +97,11 @@ impl HttpListeners {
     /// Reserves the ports. Nobody can connect yet.
     pub fn reserve(node: &NodeOptions) -> Result<Self, NodeStartError> {
         let mut listeners = Self::default();
-        for &options in &node.operator.http {
+        for options in &node.operator.http {
             let socket = options.excuse(Bound::new(options.listen))?;
-            listeners.reserved.extend(socket.map(|socket| ReservedPort { options, socket }));
+            listeners
+                .reserved
+                .extend(socket.map(|socket| ReservedPort { options: options.clone(), socket }));
             let share = (files_for_clients() / HTTP_FILES_SHARE).max(1);
             listeners.connections_max = CONNECTIONS.at(node.broker.edge.memory).min(share);
         }
@@ -130,7 +139,7 @@ impl HttpListeners {
                 connections_max: self.connections_max,
             };
             let started =
-                HttpServer::start(listener, self.routes(options, sources, features)?, parts);
+                HttpServer::start(listener, self.routes(&options, sources, features)?, parts);
             let Some(server) = options.excuse(started)? else { continue };
             let connections_max = self.connections_max;
             tracing::info!(address = %server.address(), connections_max, "{} listens", api.title());
@@ -141,7 +150,7 @@ impl HttpListeners {
 
     fn routes(
         &mut self,
-        options: HttpListenerOptions,
+        options: &HttpListenerOptions,
         sources: HttpSources<'_>,
         features: &NodeFeatures,
     ) -> Result<HttpApi, NodeStartError> {

@@ -31,7 +31,10 @@ pub async fn open_stream(api: &ApiClient, topic: &str) -> Result<ApiConnection> 
 async fn programs_are_served_and_web_pages_are_not() -> Result<()> {
     ottla_tests::isolate!(Light, "node");
     let scratch = Scratch::new("http-listeners")?;
-    let mut node = Ottla::new(&scratch, "ottla")?.with_http()?;
+    let mut node = Ottla::new(&scratch, "ottla")?
+        .with_http()?
+        .env("OTTLA__REST__ALLOWED_ORIGINS", "https://rest.example")
+        .env("OTTLA__REGISTRY__ALLOWED_ORIGINS", "https://registry.example");
     node.start().await?;
     let registry = node.registry();
     node.until_logged(&["Schema registry", &registry.url()]).await?;
@@ -43,6 +46,7 @@ async fn programs_are_served_and_web_pages_are_not() -> Result<()> {
         the_example_prints_what_it_shows(&node, page).await?;
     }
     pages_change_nothing(&node).await?;
+    listed_pages_are_served(&node).await?;
     errors_are_objects_and_keep_the_connection(&registry).await?;
 
     let mut fetch = Command::new("node");
@@ -117,12 +121,41 @@ async fn pages_change_nothing(node: &Ottla) -> Result<()> {
     node.rest().get(&format!("{topics}/of-page")).await?.error(40403).map(drop)
 }
 
+async fn listed_pages_are_served(node: &Ottla) -> Result<()> {
+    for (api, own, other) in [
+        (node.rest(), "https://rest.example", "https://registry.example"),
+        (node.registry(), "https://registry.example", "https://rest.example"),
+    ] {
+        let page = api.header("origin", own).header("sec-fetch-site", "cross-site");
+        let asking = page
+            .header("access-control-request-method", "POST")
+            .header("access-control-request-headers", "authorization");
+        let preflight = asking.send("OPTIONS", "/", b"").await?;
+        ensure!(preflight.status == 200, "{preflight:?}");
+        ensure!(preflight.header("access-control-allow-methods") == Some("POST"));
+        ensure!(preflight.header("access-control-allow-headers") == Some("authorization"));
+        for (path, status) in [("/", 200), ("/nothing", 404)] {
+            let reply = page.get(path).await?;
+            ensure!(reply.status == status && reply.header("vary") == Some("origin"), "{reply:?}");
+            ensure!(reply.header("access-control-allow-origin") == Some(own), "{reply:?}");
+        }
+        page.header("host", "page.example").get("/").await?.error(403)?;
+        for origin in [other, &format!("{own}.other.example"), ""] {
+            let reply = page.header("origin", origin).get("/").await?;
+            ensure!(reply.status == 403 && reply.header("access-control-allow-origin").is_none());
+        }
+    }
+    Ok(())
+}
+
 async fn errors_are_objects_and_keep_the_connection(registry: &ApiClient) -> Result<()> {
     let versions = "/subjects/a%2Fb+c/versions";
     let mut connection = registry.connect().await?;
     connection.send("POST", "/nothing", &[b' '; 100_000]).await?.error(404)?;
     let refused = connection.send("PATCH", versions, b"{}").await?;
-    ensure!(refused.error(405).is_ok() && refused.header("allow") == Some("GET, POST"));
+    ensure!(
+        refused.error(405).is_ok() && refused.header("allow") == Some("GET, HEAD, OPTIONS, POST")
+    );
     connection.send("GET", "/subjects/%ff/versions", b"").await?.error(400)?;
     connection.send("POST", versions, b"{").await?.error(400)?;
     connection.send("POST", versions, SCHEMA).await?.json(200)?;

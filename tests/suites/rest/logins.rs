@@ -50,6 +50,7 @@ async fn every_request_has_the_present_rights_of_its_credential() -> Result<()> 
     node.start().await?;
     for api in [node.registry(), node.rest()] {
         api.get("/").await?.error(401)?;
+        api.send("OPTIONS", "/", b"").await?.json(200)?;
     }
     scratch.done();
     Ok(())

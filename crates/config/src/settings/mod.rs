@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use ottla_model::GroupMigration;
 
-pub use self::http::{RegistrySettings, RestSettings};
+pub use self::http::{OriginList, RegistrySettings, RestSettings};
 pub use self::iceberg::IcebergSettings;
 pub use self::kafka::{Kafka, KafkaAddressing, KafkaSecurity};
 pub use self::monitoring::{Console, Monitoring};

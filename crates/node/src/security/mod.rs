@@ -250,6 +250,7 @@ impl NodeSecurity {
             tls,
             authenticator: self.broker.authenticator.clone(),
             hosts: AllowedHosts { names, exempts_programs: !is_local(listener.listen) },
+            origins: listener.origins.clone(),
         }
     }
 

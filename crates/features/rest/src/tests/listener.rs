@@ -5,7 +5,7 @@ use std::io::Write as _;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{column, media_type, start};
+use super::{column, create_instance, media_type, start};
 use crate::limits::{PRODUCE_BYTES_MAX, REQUEST_BYTES_MAX};
 
 const MARK: &[u8] = b"\xef\xbb\xbf";
@@ -60,4 +60,26 @@ async fn limits_apply_after_decompression() -> Result<()> {
         compressed.send("POST", "/consumers/g", &whole[..whole.len() - 1]).await?.error(400)?;
     ensure!(message.contains("gzip"), "{message}");
     Ok(())
+}
+
+#[tokio::test]
+async fn head_and_options_are_answered_and_poll_nothing() -> Result<()> {
+    let (_broker, rest) = start().await?;
+    let records = format!("{}/records", create_instance(&rest, "g", "a", json!({})).await?);
+    let mut connection = rest.connect().await?;
+    for (path, status) in [("/", 200), ("/topics", 200), ("/topics/missing", 404), (&records, 405)]
+    {
+        connection.send_head("HEAD", path, Some(0)).await?;
+        // A body would spoil the next response.
+        ensure!(connection.reply_head().await?.status == status, "{path}");
+    }
+    for (path, allowed) in [
+        ("/topics/t", Some("GET, HEAD, OPTIONS, POST")),
+        (&records, Some("GET, OPTIONS")),
+        ("*", None),
+    ] {
+        let reply = connection.send("OPTIONS", path, b"").await?;
+        ensure!(reply.status == 200 && reply.header("allow") == allowed, "{path}: {reply:?}");
+    }
+    connection.send("OPTIONS", "/nothing", b"").await?.error(404).map(drop)
 }
