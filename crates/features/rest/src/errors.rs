@@ -30,6 +30,7 @@ pub const INVALID_SCHEMA: u32 = 42205;
 pub const UNREADABLE_RECORD: u32 = 42206;
 pub const RECORD_REFUSED: u32 = 42207;
 pub const INVALID_EVENT: u32 = 42208;
+pub const INVALID_BATCH: u32 = 42208;
 pub const POSITION_OUT_OF_ORDER: u32 = 42209;
 pub const TOO_MANY: u32 = 42901;
 pub const KAFKA_ERROR: u32 = 50002;

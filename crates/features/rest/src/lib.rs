@@ -21,7 +21,7 @@
 //! | `sources` | ordered appends |
 //! | `cloud_events` | CloudEvents by the Kafka binding |
 //! | `reading` | pages of records; the read by offset; the live tail |
-//! | `writing` | the produce of v2, and the streamed one of v3 |
+//! | `writing` | the produce of v2, and the stream and the batch of v3 |
 //! | `schemas` | the schemas of keys and values, from the registry |
 //! | `formats`, `json_text`, `scalars`, `time` | the encodings of data |
 //! | `errors`, `limits` | error codes; bounds |

@@ -11,6 +11,12 @@ pub const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// The records of one produce. An empty one has 3 bytes in the body, and 200 in memory.
 pub const RECORDS_PER_PRODUCE_MAX: usize = 100_000;
 
+/// The records of a batch in v3. The outcome of each has some hundred bytes. Confluent's proxy takes 10 by default.
+pub const BATCH_ENTRIES_MAX: usize = 10_000;
+
+/// The id of such a record, as in Confluent's proxy.
+pub const BATCH_ENTRY_ID_BYTES_MAX: usize = 80;
+
 /// The bytes that schemas encode for one produce, or one part of a stream. Their defaults can multiply a short record.
 pub const ENCODED_BYTES_MAX: usize = 2 * PRODUCE_BYTES_MAX;
 

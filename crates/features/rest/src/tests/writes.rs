@@ -146,3 +146,32 @@ async fn a_stream_is_answered_while_it_is_sent() -> Result<()> {
     ensure!(all == expected.map(Some).collect::<Vec<_>>(), "{all:?}");
     rest.post("/v3/clusters/other/topics/streamed/records", &first).await?.error(404).map(drop)
 }
+
+#[tokio::test]
+async fn a_batch_of_v3_has_each_outcome_under_its_id() -> Result<()> {
+    let (broker, rest) = start().await?;
+    broker.create_topic("listed", 1, &[]).await?;
+    let cluster = broker.service().cluster_id().to_string();
+    let path = format!("/v3/clusters/{cluster}/topics/listed/records:batch");
+    let text = json!({"id": "a", "value": {"type": "STRING", "data": "é"}, "timestamp": 0});
+    for entries in [json!([]), json!([text, text]), json!([{"id": ""}])] {
+        rest.post(&path, &json!({"entries": entries})).await?.error(42208)?;
+    }
+    let entries = json!([
+        text,
+        {"id": "b", "value": {"type": "BINARY", "data": "!"}},
+        {"id": "c", "value": {"type": "AVRO", "schema": "\"int\"", "data": 7}},
+        {"id": "d", "partition_id": 1},
+    ]);
+    let reply = rest.post(&path, &json!({"entries": entries})).await?.json(207)?;
+    let expected = json!({
+        "id": "a", "cluster_id": cluster, "topic_name": "listed", "partition_id": 0, "offset": 0,
+        "timestamp": reply["successes"][0]["timestamp"], "value": {"type": "STRING", "size": 2},
+    });
+    ensure!(reply["successes"][0] == expected, "{reply}");
+    ensure!(column(&reply["successes"], "id") == json!(["a", "c"]), "{reply}");
+    ensure!(reply["successes"][1]["value"]["schema_id"] == 1, "{reply}");
+    ensure!(column(&reply["failures"], "id") == json!(["b", "d"]), "{reply}");
+    ensure!(column(&reply["failures"], "error_code") == json!([400, 404]), "{reply}");
+    Ok(())
+}

@@ -4,6 +4,8 @@
 //! | --- | --- |
 //! | `batched` | the produce of v2: one list of records |
 //! | `streamed`, `streamed_record`, `splitter` | the produce of v3: a stream of objects |
+//! | `v3_batch` | the batch of v3: one list of such objects |
+//! | `v3_append` | the steps that those two share |
 //! | `receipts` | the response to a list of records |
 //! | `fields` | keys, values, headers and timestamps from JSON |
 //! | `appender`, `channels` | the storage of records, each with its own outcome |
@@ -16,7 +18,10 @@ mod receipts;
 mod splitter;
 mod streamed;
 mod streamed_record;
+mod v3_append;
+mod v3_batch;
 
+use axum::http::StatusCode;
 use ottla_http_server::{HttpRoute, RouteTable};
 use ottla_service::QuotaUse;
 
@@ -28,6 +33,7 @@ pub use receipts::{ProduceResponseV2, SchemaIds, check_conversions, respond_with
 
 use self::batched::ProduceRequestV2;
 use self::streamed_record::{StreamedReceipt, StreamedRecord};
+use self::v3_batch::{BatchOutcomesV3, ProduceBatchV3};
 use crate::RestState;
 use crate::formats::{PLAIN_JSON, RECORD_TYPES};
 use crate::metadata::with_partition;
@@ -51,4 +57,13 @@ pub fn add_routes(table: &mut RouteTable<RestState>) {
     let streamed = streamed.body::<StreamedRecord<'static>>().consumes(&[PLAIN_JSON]);
     let streamed = streamed.produces(&[PLAIN_JSON]).returns::<StreamedReceipt>();
     table.add(streamed.quota(QuotaUse::Write), streamed::produce);
+    let batch = HttpRoute::post(
+        "/v3/clusters/{cluster_id}/topics/{topic_name}/records:batch",
+        "produceRecordBatch",
+        "Writes a list of records, and returns the outcome of each under its id.",
+    );
+    let batch =
+        batch.body::<ProduceBatchV3<'static>>().consumes(&[PLAIN_JSON]).produces(&[PLAIN_JSON]);
+    let batch = batch.returns_with::<BatchOutcomesV3>(StatusCode::MULTI_STATUS);
+    table.add(batch.quota(QuotaUse::Write), v3_batch::produce);
 }

@@ -13,26 +13,18 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 use ottla_http_server::{
     BodyChunks, HttpCaller, HttpError, HttpRequest, HttpReservation, HttpResponse, HttpResult,
 };
-use ottla_schemas::framing::RecordPart;
-use ottla_service::records::NewRecord;
 
 use super::TopicAppender;
-use super::appender::DurableRecord;
-use super::fields::RecordEncoder;
 use super::splitter::{ObjectSplitter, SplitObject};
-use super::streamed_record::{DataEncoding, ParsedRecord, StoredData, StreamedReceipt};
+use super::streamed_record::{ParsedRecord, StoredRecordV3, StreamedReceipt};
+use super::v3_append::{AppendedV3, check_cluster, code_in_v3};
 use crate::RestState;
-use crate::errors::{
-    BAD_REQUEST, CONVERSION_FAILED, NOT_FOUND, UNKNOWN_PARTITION, UNKNOWN_TOPIC, UNPROCESSABLE,
-    failure, quoted,
-};
+use crate::errors::{UNPROCESSABLE, failure};
 use crate::json_text::put_json;
 use crate::limits::{
     INLINE_WORK_BYTES_MAX, PRODUCE_BYTES_MAX, STREAM_PART_BYTES, STREAM_PART_RECORDS,
     STREAM_PARTS_IN_FLIGHT,
 };
-use crate::schemas::WriterSchemas;
-use crate::time::to_rfc3339;
 
 /// The request of a streamed produce, as far as it is read.
 struct ProduceStream {
@@ -60,20 +52,8 @@ struct StreamPart {
     interruption: Option<HttpError>,
 }
 
-/// The stored forms of a record's key and value.
-#[derive(Default)]
-struct StoredParts {
-    key: Option<Box<StoredData>>,
-    value: Option<Box<StoredData>>,
-}
-
 pub async fn produce(state: RestState, mut request: HttpRequest) -> HttpResult<HttpResponse> {
-    let cluster = request.parameter("cluster_id");
-    if cluster != state.backend.service.cluster_id_for(request.caller()).to_string() {
-        let message =
-            format!("{} is not this cluster; GET /v3/clusters has its id", quoted(cluster));
-        return Err(failure(NOT_FOUND, message));
-    }
+    check_cluster(&state, &request)?;
     let mut body = request.take_body();
     // Before the response, which would cancel a client's `Expect: 100-continue`.
     let first = body.next().await.transpose()?;
@@ -174,19 +154,16 @@ impl ProduceStream {
                 objects.into_iter().map(|object| ParsedRecord::parse(object, arena)).collect()
             };
             let parsed = state.backend.convert(&caller, Some(bytes), parse_all).await;
-            let encoded = encode_all(&state, &caller, &topic, parsed).await;
-            let (records, stored): (Vec<_>, Vec<_>) = encoded.into_iter().map(describe).unzip();
-            Ok((appender.append(records).await, stored))
+            Ok(AppendedV3::append(&state, &caller, &appender, &topic, parsed).await)
         };
         let appended: HttpResult<_> = state.backend.service.timed(&caller, appending).await;
         drop(memory);
-        let cluster = state.backend.service.cluster_id_for(&caller).to_string();
         Box::pin(async move {
             let mut out = Vec::new();
             match appended {
-                Ok((records, stored)) => {
-                    for (outcome, parts) in records.outcomes().await.into_iter().zip(stored) {
-                        put_answer(&receipt(outcome, parts, &cluster, &topic), &mut out);
+                Ok(records) => {
+                    for outcome in records.outcomes().await {
+                        put_answer(&receipt(outcome), &mut out);
                     }
                 }
                 Err(error) => {
@@ -199,83 +176,13 @@ impl ProduceStream {
     }
 }
 
-/// Finds the schemas of the records that have any, and encodes their keys and values.
-async fn encode_all(
-    state: &RestState,
-    caller: &HttpCaller,
-    topic: &str,
-    mut records: Vec<HttpResult<ParsedRecord>>,
-) -> Vec<HttpResult<ParsedRecord>> {
-    let mut schemas = WriterSchemas::new(&state.backend, caller, topic);
-    let mut has_schemas = false;
-    for result in &mut records {
-        let Ok(record) = result else { continue };
-        let mut failure = None;
-        for (part, encoding) in
-            [(RecordPart::Key, &mut record.key), (RecordPart::Value, &mut record.value)]
-        {
-            let Some(DataEncoding::Wanted(choice)) = encoding else { continue };
-            has_schemas = true;
-            match Box::pin(schemas.of_record(part, choice)).await {
-                Ok(schema) => *encoding = Some(DataEncoding::Found(schema)),
-                Err(error) => failure = failure.or(Some(error)),
-            }
-        }
-        if let Some(error) = failure {
-            *result = Err(error);
-        }
-    }
-    if !has_schemas {
-        return records;
-    }
-    let mut encoder = RecordEncoder::default();
-    let encode = move |parsed: HttpResult<ParsedRecord>| {
-        let ParsedRecord { record, key, value } = parsed?;
-        let key_schema = key.as_ref().and_then(DataEncoding::schema);
-        let value_schema = value.as_ref().and_then(DataEncoding::schema);
-        let record = encoder.encode(record, key_schema, value_schema)?;
-        Ok(ParsedRecord { record, key, value })
-    };
-    state.backend.convert(caller, None, move || records.into_iter().map(encode).collect()).await
+fn receipt(outcome: HttpResult<StoredRecordV3>) -> StreamedReceipt {
+    let error_code = StatusCode::OK.as_u16().into();
+    outcome.map_or_else(refusal, |record| StreamedReceipt::Stored { error_code, record })
 }
 
-fn describe(parsed: HttpResult<ParsedRecord>) -> (HttpResult<NewRecord>, StoredParts) {
-    match parsed {
-        Ok(ParsedRecord { record, key, value }) => {
-            let key = key.map(|encoding| encoding.describe(record.key.as_ref()));
-            let value = value.map(|encoding| encoding.describe(record.value.as_ref()));
-            (Ok(record), StoredParts { key, value })
-        }
-        Err(error) => (Err(error), StoredParts::default()),
-    }
-}
-
-fn receipt(
-    outcome: HttpResult<DurableRecord>,
-    parts: StoredParts,
-    cluster: &str,
-    topic: &str,
-) -> StreamedReceipt {
-    outcome.map_or_else(refusal, |record| StreamedReceipt::Stored {
-        error_code: StatusCode::OK.as_u16().into(),
-        cluster_id: cluster.to_owned(),
-        topic_name: topic.to_owned(),
-        partition_id: record.partition,
-        offset: record.offset,
-        timestamp: to_rfc3339(record.timestamp.0),
-        key: parts.key,
-        value: parts.value,
-    })
-}
-
-/// The answer to a failed record. Where v2 has a finer code, v3 has only a status.
 fn refusal(error: HttpError) -> StreamedReceipt {
-    let error_code = match error.code {
-        UNPROCESSABLE | CONVERSION_FAILED => BAD_REQUEST,
-        UNKNOWN_TOPIC | UNKNOWN_PARTITION => NOT_FOUND,
-        code => code,
-    };
-    StreamedReceipt::Failed { error_code, message: error.message }
+    StreamedReceipt::Failed { error_code: code_in_v3(&error), message: error.message }
 }
 
 fn put_answer(receipt: &StreamedReceipt, out: &mut Vec<u8>) {

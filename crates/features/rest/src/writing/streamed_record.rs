@@ -24,22 +24,22 @@ use crate::time::SentTimestamp;
 pub struct StreamedRecord<'a> {
     /// By default, the key chooses it as in the Java client.
     #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
-    partition_id: Option<i32>,
+    pub partition_id: Option<i32>,
     #[serde(borrow, default)]
     #[schemars(with = "Option<SentHeaders<'static>>")]
-    headers: Option<&'a RawValue>,
+    pub headers: Option<&'a RawValue>,
     #[serde(borrow)]
-    key: Option<StreamedData<'a>>,
+    pub key: Option<StreamedData<'a>>,
     #[serde(borrow)]
-    value: Option<StreamedData<'a>>,
+    pub value: Option<StreamedData<'a>>,
     /// By default, the broker's time.
-    timestamp: Option<SentTimestamp>,
+    pub timestamp: Option<SentTimestamp>,
 }
 
 /// A key or a value. Without a type, an id, a version or a schema, the latest schema of the subject encodes it.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct StreamedData<'a> {
+pub struct StreamedData<'a> {
     /// BINARY, JSON or STRING; with a schema, AVRO, PROTOBUF or JSONSCHEMA.
     #[serde(rename = "type")]
     format: Option<String>,
@@ -63,20 +63,27 @@ pub enum StreamedReceipt {
     Stored {
         /// 200.
         error_code: u32,
-        cluster_id: String,
-        topic_name: String,
-        partition_id: i32,
-        offset: i64,
-        timestamp: String,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        key: Option<Box<StoredData>>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        value: Option<Box<StoredData>>,
+        #[serde(flatten)]
+        record: StoredRecordV3,
     },
     Failed {
         error_code: u32,
         message: String,
     },
+}
+
+/// A durable record.
+#[derive(Serialize, JsonSchema)]
+pub struct StoredRecordV3 {
+    pub cluster_id: String,
+    pub topic_name: String,
+    pub partition_id: i32,
+    pub offset: i64,
+    pub timestamp: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Box<StoredData>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<Box<StoredData>>,
 }
 
 /// A key or a value as it was stored.
@@ -124,8 +131,11 @@ impl ParsedRecord {
                 failure(RECORD_TOO_LARGE, format!("the object exceeds {PRODUCE_BYTES_MAX} bytes"))
             }
         })?;
-        let sent: StreamedRecord<'_> =
-            serde_json::from_slice(&object).map_err(|error| malformed(&error))?;
+        Self::of(serde_json::from_slice(&object).map_err(|error| malformed(&error))?, arena)
+    }
+
+    /// Converts the parts of a record that need no schema.
+    pub fn of(sent: StreamedRecord<'_>, arena: &mut BytesMut) -> HttpResult<Self> {
         let mut parse = |part, data: Option<StreamedData<'_>>| {
             data.map(|data| data.parse(part, arena)).transpose().map(Option::unzip)
         };
