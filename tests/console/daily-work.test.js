@@ -219,6 +219,52 @@ test('a topic is created, changed, written to and deleted', async t => {
   assert.doesNotMatch(ottla('topic list'), /refund/)
 })
 
+test('a schema is registered, encodes a record, and is deleted in two steps', async t => {
+  const schema = type => JSON.stringify({ type: 'record', name: 'Note', doc: MARKUP, fields: [{ name: 'text', type }] })
+  const subject = `notes-${MARKUP}`
+  ottla('topic create notes --partitions 1')
+  const page = await openAs(t, 'admin', 'schemas')
+  await page.push('Register schema')
+  await inDialog(page).getByLabel('Subject').fill(subject)
+  await inDialog(page).getByLabel('Text').fill(schema('string'))
+  await inspect(page, 'register-schema')
+  await confirm(page, 'Register')
+  await page.push('New version')
+  await inDialog(page).getByLabel('Text').fill(schema('int'))
+  await confirm(page, 'Register')
+  await inDialog(page).getByText(/incompatible/i).waitFor()
+  await inDialog(page).getByLabel('Text').fill(schema(['string', 'null']))
+  await confirm(page, 'Register')
+  await page.sees('from version 1 to 2')
+
+  await visit(page, 'topics?topic=notes', 'Browse records')
+  await page.push('Produce')
+  await page.getByLabel('Schema of the value').fill(`${subject}@1`)
+  await page.getByLabel('Value', { exact: true }).fill('{"txet":"a"}')
+  await confirm(page, 'Produce record')
+  await page.sees('The value does not fit schema')
+  await page.getByLabel('Value', { exact: true }).fill('{"text":"a"}')
+  await shown(inDialog(page))
+  await confirm(page, 'Produce record')
+  await page.sees('Stored at offset 1')
+  await visit(page, 'records?topic=notes', '"text":"a"')
+  assert.deepEqual(await values(page), ['{"text":"a"}', '{"text":"a"}'])
+
+  await page.go(`schemas?${new URLSearchParams({ subject })}`)
+  await page.push('Delete version')
+  await confirm(page, 'Delete')
+  await page.sees('1 deleted')
+  for (const button of ['Delete subject', 'Delete subject permanently']) {
+    await page.push(button)
+    await page.getByLabel('to confirm').fill(subject)
+    await inspect(page, 'delete-schema')
+    await shown(inDialog(page), '--dry-run')
+    await confirm(page, 'Delete')
+  }
+  await page.sees('Latest version')
+  assert.doesNotMatch(ottla('schema list --deleted'), /notes-/)
+})
+
 test('users, ACLs and quotas are edited', async t => {
   const page = await openAs(t, 'admin', 'security')
   const as = password => `Basic ${btoa(`erin:${password}`)}`
@@ -288,6 +334,9 @@ test('every change needs its right and the header of a command', async () => {
     ['PUT', 'topic', { topic: 'orders', partitions: 9 }],
     ['DELETE', 'topic?topic=orders'],
     ['POST', 'records', { topic: 'orders', value: 'a' }],
+    ['POST', 'schema', { subject: 'parcels-value', schema: '"int"' }],
+    ['DELETE', 'schema?subject=parcels-value&version=1'],
+    ['DELETE', 'subject?subject=parcels-value'],
     ['DELETE', 'group?group=billing'],
     ['POST', 'user', { user: 'own', password: 'a' }],
     ['PUT', 'user', { user: 'viewer', password: 'a' }],

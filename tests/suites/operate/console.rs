@@ -45,6 +45,8 @@ async fn the_console_agrees_with_the_commands_and_audits_its_changes() -> Result
         ["CreateTopics", "refunds"],
         ["IncrementalAlterConfigs", "refunds"],
         ["ProduceRecord", "refunds"],
+        ["RegisterSchema", "notes-"],
+        ["DeleteSchemas", "notes-"],
         ["DeleteGroups", "auditors"],
         ["DeleteTopics", "refunds"],
         ["AlterUserScramCredentials", "erin"],
@@ -239,6 +241,35 @@ async fn pages_have_each_committed_record_once_and_no_other() -> Result<()> {
         let is_newest = times.first() == Some(&(base + 271));
         ensure!(is_newest || !query.contains("last"), "{query}: {times:?}");
     }
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_api_registers_a_schema_encodes_by_it_and_deletes_it() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("console-schemas")?;
+    let node = Ottla::start_new(&scratch).await?;
+    node.ask("topic create t").await?;
+    let api = node.admin_api().header("ottla-command", "1");
+    for (schema, status) in [("\"int\"", 200), ("\"string\"", 409), ("{", 400)] {
+        api.post("/v1/schema", &json!({"subject": "s", "schema": schema})).await?.json(status)?;
+    }
+    for (value, status) in [("7", 200), ("text", 400)] {
+        let record = json!({"topic": "t", "value": value, "valueSchema": {"subject": "s"}});
+        api.post("/v1/records", &record).await?.json(status)?;
+    }
+    let page = api.get("/v1/records?topic=t&from=start&decode=true").await?.text();
+    ensure!(page.contains(r#""subject":"s""#), "{page}");
+    for (path, status) in [
+        ("/v1/subject?subject=s&permanent=true", 409),
+        ("/v1/schema?subject=s&version=2", 404),
+        ("/v1/schema?subject=s&version=1", 200),
+        ("/v1/subject?subject=s&permanent=true", 200),
+    ] {
+        api.delete(path).await?.json(status).context(path)?;
+    }
+    api.get("/v1/subject?subject=s").await?.json(404)?;
     scratch.done();
     Ok(())
 }

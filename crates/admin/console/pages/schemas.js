@@ -1,10 +1,12 @@
 // The subjects of the schema registry, and the versions of one subject with their differences.
 
 import { get } from '../api.js'
+import { action } from '../dialog.js'
 import { difference } from '../diff.js'
 import { badge, card, command, failure, field, fill, h, heading, link, select, table, tiles } from '../dom.js'
 import { argument, count, counted, indented, utc } from '../format.js'
 import { list } from '../list.js'
+import { deleteSchemaDialog, registerDialog } from './schema-forms.js'
 
 /**
  * @typedef {{ subject?: string, version?: string, base?: string }} PageQuery
@@ -43,7 +45,8 @@ function allSubjects () {
     ['>Id', latest => latest.id],
     ['Registered (UTC)', latest => h('code', utc(latest.timestamp))]
   ]
-  return [heading('Schemas', command('ottla schema list')), list('subjects', columns, { empty: 'There is no subject that you may see.' })]
+  const register = action('Register schema', () => registerDialog(), '.primary')
+  return [heading('Schemas', command('ottla schema list'), register), list('subjects', columns, { empty: 'There is no subject that you may see.' })]
 }
 
 /**
@@ -102,6 +105,7 @@ function versions (subject, query, cli) {
   // A link to one version shows all of it.
   base.value = numbers.includes(Number(query.base)) ? query.base : query.version ? '' : previous()
   const view = h('div.stack')
+  const buttons = h('div.row')
   let latest = 0
   const show = async () => {
     const own = ++latest
@@ -110,9 +114,13 @@ function versions (subject, query, cli) {
     fill(cli, command(`ottla schema get ${flags} ${argument(query.subject)}`))
     /** @param {string} number */
     const read = number => number && get('schema', { subject: query.subject, version: number })
-    const children = await Promise.all([read(version.value), read(base.value)]).then(([shown, older]) => schemaView(shown, older), failure)
+    fill(buttons)
+    const { children, actions } = await Promise.all([read(version.value), read(base.value)]).then(
+      ([shown, older]) => ({ children: schemaView(shown, older), actions: changes(subject, shown) }),
+      error => ({ children: failure(error), actions: [] }))
     if (own !== latest) return
     fill(view, children)
+    fill(buttons, actions)
     view.removeAttribute('aria-busy')
   }
   const change = () => {
@@ -125,7 +133,25 @@ function versions (subject, query, cli) {
   })
   base.addEventListener('change', change)
   show()
-  return card('Schema', h('div.row', field('Version', version), field('Compare with', base)), view)
+  return card(['Schema', buttons], h('div.row', field('Version', version), field('Compare with', base)), view)
+}
+
+/**
+ * The buttons beside a version. They act on the subject of that version, which is another one on the page of an alias.
+ * @param {Subject} subject
+ * @param {Schema} shown
+ */
+function changes ({ versions, deletedVersions }, shown) {
+  const name = shown.subject
+  const isDeleted = versions.length === 0
+  const isOnly = versions.length + deletedVersions.length === 1
+  const deleteVersion = () => deleteSchemaDialog({ subject: name, version: shown.version, permanent: shown.isDeleted }, 1, isOnly)
+  const deleteSubject = () => deleteSchemaDialog({ subject: name, permanent: isDeleted }, versions.length || deletedVersions.length, true)
+  return [
+    action('New version', () => registerDialog({ ...shown, schema: textOf(shown) })),
+    action(shown.isDeleted ? 'Delete version permanently' : 'Delete version', deleteVersion, '.risky'),
+    action(isDeleted ? 'Delete subject permanently' : 'Delete subject', deleteSubject, '.risky')
+  ]
 }
 
 /** @param {Schema} shown */

@@ -42,6 +42,7 @@ const FILES: &[ConsoleFile] = console_files![
     "pages/produce.js",
     "pages/brokers.js",
     "pages/schemas.js",
+    "pages/schema-forms.js",
     "pages/groups.js",
     "pages/reset.js",
     "pages/namespaces.js",

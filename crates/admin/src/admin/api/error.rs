@@ -123,7 +123,16 @@ impl From<RegistryError> for ApiError {
         let status = match error.kind {
             RegistryErrorKind::Denied => StatusCode::FORBIDDEN,
             RegistryErrorKind::InvalidSubject => StatusCode::NOT_FOUND,
-            RegistryErrorKind::NotPermitted => StatusCode::CONFLICT,
+            RegistryErrorKind::InvalidSchema
+            | RegistryErrorKind::InvalidVersion
+            | RegistryErrorKind::InvalidRuleSet => StatusCode::BAD_REQUEST,
+            RegistryErrorKind::NotPermitted
+            | RegistryErrorKind::Incompatible
+            | RegistryErrorKind::Referenced
+            | RegistryErrorKind::SubjectDeleted
+            | RegistryErrorKind::SubjectNotDeleted
+            | RegistryErrorKind::VersionDeleted
+            | RegistryErrorKind::VersionNotDeleted => StatusCode::CONFLICT,
             _ if error.is_not_found() => StatusCode::NOT_FOUND,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };

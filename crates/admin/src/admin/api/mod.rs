@@ -28,6 +28,7 @@ mod record_page;
 mod record_schemas;
 mod records;
 mod reset;
+mod schema_changes;
 mod schemas;
 mod security;
 mod security_changes;

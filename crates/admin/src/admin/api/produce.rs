@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use ottla_model::ResourceType;
+use ottla_registry::{SubjectName, VersionSelector, Visibility};
+use ottla_schemas::SchemaKey;
+use ottla_schemas::framing::{self, RecordPart};
 use ottla_service::records::Partitioner;
 use ottla_service::{
     AddressedBatch, BatchRejection, BatchWrite, ServiceErrorKind as Kind, TopicKey,
@@ -22,17 +25,21 @@ use super::{ApiCall, ApiError, ApiResult, only};
 const WRITE_TIME_MAX: Duration = Duration::from_secs(6);
 
 #[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct TypedRecord {
     /// An existing topic.
     topic: String,
     /// Not set: by the key's hash, as in the Java client, or any without a key.
     #[serde(default, deserialize_with = "integer")]
     partition: Option<i32>,
-    /// Stored as UTF-8.
+    /// Stored as UTF-8, unless it has a schema.
     key: Option<String>,
-    /// Stored as UTF-8. Null is a tombstone.
+    /// Stored as UTF-8, unless it has a schema. Null is a tombstone.
     value: Option<String>,
+    /// The key is JSON, which this schema encodes.
+    key_schema: Option<EncodingSchema>,
+    /// The value is JSON, which this schema encodes.
+    value_schema: Option<EncodingSchema>,
     /// In their order. A name may repeat.
     #[serde(default)]
     headers: Vec<TypedHeader>,
@@ -45,6 +52,18 @@ struct TypedHeader {
     value: Option<String>,
 }
 
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct EncodingSchema {
+    /// The subject; `:.context:name` in another context.
+    subject: String,
+    /// Not set: the latest.
+    #[serde(default, deserialize_with = "integer")]
+    version: Option<i32>,
+    /// A message of Protobuf. Not set: the first.
+    message: Option<String>,
+}
+
 #[derive(Serialize, JsonSchema)]
 pub(super) struct ProducedPlace {
     partition: i32,
@@ -52,16 +71,12 @@ pub(super) struct ProducedPlace {
 }
 
 impl TypedRecord {
+    /// The record without its key and its value.
     fn content(&self) -> FetchedRecord<'_> {
         let headers = self.headers.iter();
         let headers = headers
             .map(|header| (header.key.as_bytes(), header.value.as_deref().map(str::as_bytes)));
-        FetchedRecord {
-            key: self.key.as_deref().map(str::as_bytes),
-            value: self.value.as_deref().map(str::as_bytes),
-            headers: headers.collect(),
-            ..FetchedRecord::default()
-        }
+        FetchedRecord { headers: headers.collect(), ..FetchedRecord::default() }
     }
 }
 
@@ -84,16 +99,16 @@ async fn store(call: &ApiCall, record: &TypedRecord) -> ApiResult<ProducedPlace>
     // A typo creates no topic.
     only(service.describe_topics(&caller, vec![TopicKey::Name(&record.topic)], false).await)?;
     let (topic, batch_bytes_max) = service.topic_to_write(&caller, &record.topic).await?;
+    let key = stored_bytes(call, record, RecordPart::Key).await?;
+    let value = stored_bytes(call, record, RecordPart::Value).await?;
     let partition = record.partition.unwrap_or_else(|| {
-        Partitioner::Java.partition(
-            record.content().key,
-            topic.partitions,
-            service.random().u64() as u32,
-        )
+        Partitioner::Java.partition(key.as_deref(), topic.partitions, service.random().u64() as u32)
     });
     let too_large = |limit: &str| ApiError::invalid(format!("the record exceeds {limit}"));
     let now = service.now();
-    let contents = std::iter::once(record).map(|record| record.content().at(now));
+    let contents = std::iter::once(record).map(|record| {
+        FetchedRecord { key: key.as_deref(), value: value.as_deref(), ..record.content() }.at(now)
+    });
     let batch = PackedBatch::of_first(contents, batch_bytes_max).stamp(BatchSender::Plain);
     if batch.len() > batch_bytes_max {
         return Err(too_large(&format!("the topic's max.message.bytes of {batch_bytes_max}")));
@@ -106,6 +121,35 @@ async fn store(call: &ApiCall, record: &TypedRecord) -> ApiResult<ProducedPlace>
     let outcomes = produce.map_err(|_| too_large("produce.budget_bytes"))?.outcomes().await;
     let (_, outcome) = only(outcomes.into_iter().flatten().collect());
     Ok(ProducedPlace { partition, offset: outcome.map_err(refusal)?.base_offset.0 })
+}
+
+/// The key or the value: its text, or the encoding of that by its schema.
+async fn stored_bytes(
+    call: &ApiCall,
+    record: &TypedRecord,
+    part: RecordPart,
+) -> ApiResult<Option<Vec<u8>>> {
+    let (text, wanted) = match part {
+        RecordPart::Key => (&record.key, &record.key_schema),
+        RecordPart::Value => (&record.value, &record.value_schema),
+    };
+    let Some(text) = text.clone() else { return Ok(None) };
+    let Some(wanted) = wanted else { return Ok(Some(text.into_bytes())) };
+    let (service, caller) = call.caller()?;
+    let registry = call.registry()?;
+    let registry = registry.call(&caller);
+    let subject = SubjectName::parse(&wanted.subject)?;
+    let selector = wanted.version.map_or(VersionSelector::Latest, VersionSelector::Number);
+    let version = Box::pin(registry.version(&subject, selector, Visibility::Live)).await?;
+    let id = version.id;
+    let found = Box::pin(registry.by_key(SchemaKey::Id(id), Some(&version.subject))).await?;
+    let schema = Box::pin(registry.parsed(&found)).await?;
+    let message = wanted.message.clone();
+    let encode = move || framing::encode(&schema, id, &text, message.as_deref());
+    let encoded = service.work_for(&caller, encode).await;
+    encoded.map(Some).map_err(|error| {
+        ApiError::invalid(format!("the {} does not fit schema {id}: {error}", part.name()))
+    })
 }
 
 fn refusal(rejection: BatchRejection) -> ApiError {

@@ -12,7 +12,7 @@ use super::list::{ApiList, ListQuery};
 use super::operation::{NoFields, OPEN_SESSION};
 use super::{
     aliases, cluster, cuts, dependents, events, groups, jobs, login, namespaces, openapi, produce,
-    records, reset, schemas, security, security_changes, topic_changes, topics,
+    records, reset, schema_changes, schemas, security, security_changes, topic_changes, topics,
 };
 use crate::admin::gate::AdminRight::{Alter, Describe};
 use crate::api_operations;
@@ -90,7 +90,7 @@ api_operations! {
     "PUT /v1/topic", Namespace, Change => topic_changes::alter_topic;
     /// Deletes a topic with its records. Needs DELETE on it.
     "DELETE /v1/topic", Namespace, Change => topic_changes::delete_topic;
-    /// Stores one record. Needs WRITE on its topic.
+    /// Stores one record. Needs WRITE on its topic, and DESCRIBE on the subjects of its schemas.
     "POST /v1/records", Namespace, Write => produce::produce_record;
     /// Committed records of a topic. Needs READ on it.
     "GET /v1/records", Namespace, Records => records::read_records;
@@ -100,6 +100,12 @@ api_operations! {
     "GET /v1/subject", Namespace, ByAcl => schemas::get_subject;
     /// The schema of a version. Needs DESCRIBE on its subject.
     "GET /v1/schema", Namespace, ByAcl => schemas::get_schema;
+    /// Adds a schema as the next version of a subject, unless a version has it. Needs WRITE on the subject.
+    "POST /v1/schema", Namespace, Change => schema_changes::register_schema;
+    /// Deletes one version. Needs DELETE on its subject.
+    "DELETE /v1/schema", Namespace, Change => schema_changes::delete_schema;
+    /// Deletes all versions of a subject. Needs DELETE on it.
+    "DELETE /v1/subject", Namespace, Change => schema_changes::delete_subject;
     /// The groups that the user may describe, the stalled ones first and then by lag.
     "GET /v1/groups", Namespace, ByAcl => groups::list_groups;
     /// A group with its members and offsets. Needs DESCRIBE on it.
