@@ -185,6 +185,7 @@ impl ProbeNames {
             "produceEvents" => json!({"specversion": "1.0", "id": "1", "source": "a", "type": "b"}),
             "produceV2" | "producePartitionV2" => json!({"records": [{"value": "AA=="}]}),
             "produceRecords" => json!({"value": {"type": "STRING", "data": "other"}}),
+            "produceRecordBatch" => json!({"entries": [{"id": "a"}]}),
             "v3CreateTopic" => json!({"topic_name": topic}),
             "v3GrowTopic" => json!({"partitions_count": 2}),
             "v3CreateAcl" => read_acl(&topic, "User:ada"),

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use ottla_control_api::DeletedSchema;
 use ottla_route_kit::MemoryBroker;
-use ottla_service::NewRecord;
+use ottla_service::records::NewRecord;
 use serde_json::json;
 
 use crate::{Registry, http_api, install_validator};

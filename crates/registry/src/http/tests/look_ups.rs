@@ -35,8 +35,9 @@ async fn avro_is_found_with_inlined_references_and_reordered_properties() -> Res
     let written = r#""logicalType":"decimal","precision":9,"scale":2"#;
     let reordered = r#""scale":2,"precision":9,"logicalType":"decimal""#;
     let references = json!([{"name": "Part", "subject": "part", "version": 1}]);
-    let by_name =
-        |properties| with(order(&json!("Part"), properties), "references", references.clone());
+    let by_name = |properties: &str| {
+        with(order(&json!("Part"), properties), "references", references.clone())
+    };
     register(registry, "orders", &by_name(written)).await?;
     for spelling in [order(&part, written), order(&part, reordered), by_name(reordered)] {
         finds(registry, "orders", &spelling, 1).await?;
