@@ -33,7 +33,7 @@ pub enum SchemaSource {
 
 /// The rule that gives a schema its subject.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-pub enum SubjectStrategy {
+pub enum WriteSubjectStrategy {
     /// TOPIC-key or TOPIC-value.
     #[default]
     #[serde(rename = "TOPIC_NAME")]
@@ -52,7 +52,7 @@ pub struct WantedSchema {
     pub source: SchemaSource,
     /// It replaces the strategy.
     pub subject: Option<String>,
-    pub strategy: SubjectStrategy,
+    pub strategy: WriteSubjectStrategy,
     /// The format that the schema must have.
     pub format: Option<SchemaFormat>,
 }
@@ -114,7 +114,7 @@ impl<'a> WriterSchemas<'a> {
         let Some(source) = source else { return Ok(None) };
         let format = format.schema_format();
         let choice =
-            WantedSchema { source, subject: None, strategy: SubjectStrategy::Topic, format };
+            WantedSchema { source, subject: None, strategy: WriteSubjectStrategy::Topic, format };
         Box::pin(self.find(part, &choice)).await.map(Some)
     }
 
@@ -174,7 +174,7 @@ impl<'a> WriterSchemas<'a> {
             return SubjectName::parse(subject).map_err(of_part);
         }
         let record_name = match (choice.strategy, &choice.source) {
-            (SubjectStrategy::Topic, _) => {
+            (WriteSubjectStrategy::Topic, _) => {
                 return SubjectName::parse(&part.subject(self.topic)).map_err(of_part);
             }
             (_, SchemaSource::Id(id)) => {
@@ -197,7 +197,7 @@ impl<'a> WriterSchemas<'a> {
         };
         let name = record_name.ok_or_else(|| unusable(part, "it has no name for its subject"))?;
         let subject = match choice.strategy {
-            SubjectStrategy::TopicAndRecord => format!("{}-{name}", self.topic),
+            WriteSubjectStrategy::TopicAndRecord => format!("{}-{name}", self.topic),
             _ => name,
         };
         SubjectName::parse(&subject).map_err(of_part)

@@ -15,7 +15,7 @@ use super::splitter::{SplitFault, SplitObject};
 use crate::errors::{BAD_REQUEST, RECORD_TOO_LARGE, failure};
 use crate::formats::EmbeddedFormat;
 use crate::limits::PRODUCE_BYTES_MAX;
-use crate::schemas::{SchemaSource, SubjectStrategy, WantedSchema, WriterSchema};
+use crate::schemas::{SchemaSource, WantedSchema, WriteSubjectStrategy, WriterSchema};
 use crate::time::SentTimestamp;
 
 /// A record. A request has any number of these objects, one after the other.
@@ -44,7 +44,7 @@ pub struct StreamedData<'a> {
     #[serde(rename = "type")]
     format: Option<String>,
     subject: Option<String>,
-    subject_name_strategy: Option<SubjectStrategy>,
+    subject_name_strategy: Option<WriteSubjectStrategy>,
     #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     schema_id: Option<i32>,
     #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
