@@ -173,5 +173,8 @@ async fn a_batch_of_v3_has_each_outcome_under_its_id() -> Result<()> {
     ensure!(reply["successes"][1]["value"]["schema_id"] == 1, "{reply}");
     ensure!(column(&reply["failures"], "id") == json!(["b", "d"]), "{reply}");
     ensure!(column(&reply["failures"], "error_code") == json!([400, 404]), "{reply}");
+    let invalid = format!("/v3/clusters/{cluster}/topics/no!name/records:batch");
+    let reply = rest.post(&invalid, &json!({"entries": [text]})).await?.json(207)?;
+    ensure!(column(&reply["failures"], "id") == json!(["a"]), "{reply}");
     Ok(())
 }

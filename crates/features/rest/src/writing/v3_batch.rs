@@ -84,10 +84,15 @@ pub async fn produce(state: RestState, mut request: HttpRequest) -> HttpResult<H
     let parsing = state.backend.convert(caller, Some(body.len()), move || parse(&body));
     let ParsedBatch { ids, records } = parsing.await?;
     let topic = request.parameter("topic_name");
-    let appender = TopicAppender::open(&state, caller, topic).await?;
-    let appended = Box::pin(AppendedV3::append(&state, caller, &appender, topic, records)).await;
+    let outcomes: Vec<_> = match TopicAppender::open(&state, caller, topic).await {
+        Ok(appender) => {
+            let appending = AppendedV3::append(&state, caller, &appender, topic, records);
+            Box::pin(appending).await.outcomes().await.collect()
+        }
+        Err(error) => ids.iter().map(|_| Err(error.clone())).collect(),
+    };
     let mut response = BatchOutcomesV3::default();
-    for (outcome, id) in appended.outcomes().await.zip(ids) {
+    for (outcome, id) in outcomes.into_iter().zip(ids) {
         match outcome {
             Ok(record) => response.successes.push(BatchSuccessV3 { id, record }),
             Err(error) => {
