@@ -114,6 +114,10 @@ impl JsonSchema {
         writer: &Self,
         budget: &mut WorkBudget,
     ) -> Result<Vec<Incompatibility>, SchemaError> {
+        // Its comparison by names can refuse a change that the strict policy proves safe.
+        if self.incompatibilities(writer, budget)?.is_empty() {
+            return Ok(Vec::new());
+        }
         let policy = CompatibilityPolicy::Lenient;
         compatibility::incompatibilities(&self.graph, &writer.graph, policy, budget)
     }

@@ -65,6 +65,24 @@ async fn the_lenient_policy_lets_optional_properties_come_and_go() -> Result<()>
 }
 
 #[tokio::test]
+async fn the_lenient_policy_refuses_another_type_in_a_member_of_a_combination() -> Result<()> {
+    let (_broker, registry) = &start().await?;
+    for keyword in ["oneOf", "anyOf", "allOf"] {
+        let combined = |first: Value| {
+            let members = [first, json!({"note": {"type": "string"}})]
+                .map(|properties| json!({"type": "object", "properties": properties}));
+            json!({"schemaType": "JSON", "schema": json!({keyword: members}).to_string()})
+        };
+        let text = json!({"type": "string"});
+        configure(registry, keyword, json!({"compatibilityPolicy": "LENIENT"})).await?;
+        register(registry, keyword, &combined(json!({"amount": text}))).await?;
+        refuse(registry, keyword, &combined(json!({"amount": {"type": "integer"}})), 40901).await?;
+        register(registry, keyword, &combined(json!({"amount": text, "unit": text}))).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn reserved_names_are_no_fields_and_stay_reserved() -> Result<()> {
     let (_broker, registry) = &start().await?;
     registry

@@ -21,6 +21,7 @@ mod combinations;
 mod findings;
 mod objects;
 mod scalars;
+mod shared_names;
 mod unevaluated;
 
 use std::collections::BTreeMap;
@@ -128,7 +129,10 @@ impl JsonComparison<'_> {
         }
         let accepted_before = self.accepted.len();
         self.depth += 1;
-        let findings = self.compare_nodes(pair.reader, pair.writer)?.under(self.policy);
+        let mut findings = self.compare_nodes(pair.reader, pair.writer)?.under(self.policy);
+        if findings.is_empty() && self.policy == CompatibilityPolicy::Lenient {
+            findings = self.compare_shared_names(pair.reader, pair.writer)?;
+        }
         self.depth -= 1;
         self.finish(pair, &findings, accepted_before)?;
         Ok(findings)
