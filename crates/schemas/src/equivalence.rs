@@ -27,6 +27,20 @@ impl Schema {
         }
     }
 
+    /// The text under which records name the types that they name in another registry, whose text is `source`.
+    ///
+    /// Java's clients do not count the entry of a `map<>` among the nested messages. The usual text spells that entry out
+    /// before a nested type of records, which would shift the index of that type.
+    pub fn imported_text(&self, source: &str) -> &str {
+        let lacks_entries = source.contains('{') && !source.contains("map_entry");
+        match self.as_protobuf() {
+            Some(schema) if lacks_entries && schema.text().contains("map_entry") => {
+                schema.comparable_text(false)
+            }
+            _ => self.text(),
+        }
+    }
+
     /// Whether another spelling reads the records of a writer with this one. Protobuf's name their type by its place.
     pub fn is_read_by(&self, spelling: &Self) -> bool {
         let pair = self.as_protobuf().zip(spelling.as_protobuf());

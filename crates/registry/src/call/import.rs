@@ -12,6 +12,7 @@ use super::look_up::LookUpOptions;
 use super::register::{
     PlannedId, PlannedVersion, RegisterOptions, context_ids, next_version, reserve_id,
 };
+use crate::content::SchemaContent;
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::IDS_SKIPPED;
 use crate::store::RegistryTransaction;
@@ -100,13 +101,9 @@ impl RegistryCall<'_> {
         self.require_on_cluster(AclOperation::Alter)?;
         let id = request.wanted_id().expect("an import has an id");
         let stored = transaction.schema(&SchemaPlace { context: subject.parent(), id }).await?;
-        let options = LookUpOptions { normalize: false, visibility: Visibility::All };
-        let mut content = self.candidate(transaction, subject, request, options).await?.content;
-        if normalize && stored.as_ref().is_none_or(|stored| stored.content != content) {
-            let options = LookUpOptions { normalize, ..options };
-            content =
-                Box::pin(self.candidate(transaction, subject, request, options)).await?.content;
-        }
+        let earlier = stored.as_ref().map(|stored| &stored.content);
+        let content = self.imported_content(transaction, subject, request, earlier, normalize);
+        let content = Box::pin(content).await?;
         let guid = request.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::try_parse);
         let guid =
             guid.transpose().map_err(|_| RegistryError::invalid_schema("guid is no UUID"))?;
@@ -147,6 +144,32 @@ impl RegistryCall<'_> {
         let ts = request.ts.unwrap_or(self.service().now().0);
         let planned = PlannedVersion { subject, versions, number, ts, schema, id: planned_id };
         self.commit_version(transaction, planned).await
+    }
+
+    /// The content to store. A repetition gets the `present` content of its id, in whichever spelling that was imported.
+    async fn imported_content(
+        &self,
+        transaction: &mut RegistryTransaction<'_>,
+        subject: &SubjectName,
+        request: &NewSchema,
+        present: Option<&SchemaContent>,
+        normalize: bool,
+    ) -> RegistryResult<SchemaContent> {
+        let options = LookUpOptions { normalize: false, visibility: Visibility::All };
+        let candidate = self.candidate(transaction, subject, request, options).await?;
+        let source = request.schema.as_deref().unwrap_or_default();
+        let text = candidate.parsed().ok().map(|parsed| parsed.imported_text(source).to_owned());
+        let mut content = candidate.content;
+        if present == Some(&content) {
+            return Ok(content);
+        }
+        content.text = text.unwrap_or(content.text);
+        if !normalize || present == Some(&content) {
+            return Ok(content);
+        }
+        let request = NewSchema { schema: Some(content.text), ..request.clone() };
+        let options = LookUpOptions { normalize, ..options };
+        Ok(Box::pin(self.candidate(transaction, subject, &request, options)).await?.content)
     }
 }
 

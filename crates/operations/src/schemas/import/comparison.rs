@@ -96,7 +96,9 @@ async fn differing_part(
     // Each registry prints a schema in its own way.
     let referenced = Box::pin(target.referenced(&found.references, subject)).await?;
     let [own, other] = [content, found].map(|schema| parse_remote(schema, &referenced).ok());
-    let is_same = own.zip(other).is_some_and(|(own, other)| own.text() == other.text());
+    let is_same = own.zip(other).is_some_and(|(own, other)| {
+        [own.text(), own.imported_text(&content.schema)].contains(&other.text())
+    });
     Ok((!is_same).then_some("another schema"))
 }
 

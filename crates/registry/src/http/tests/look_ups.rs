@@ -66,6 +66,23 @@ async fn protobuf_is_found_with_its_map_at_another_place() -> Result<()> {
 }
 
 #[tokio::test]
+async fn an_import_keeps_the_indexes_of_nested_messages_behind_a_map() -> Result<()> {
+    let (_broker, registry) = &start().await?;
+    let source =
+        proto("message A { map<string, int32> m = 1; message Debit {} message Credit {} }");
+    registry.put("/mode/a", &json!({"mode": "IMPORT"})).await?.json(200)?;
+    for _ in 0..2 {
+        register(registry, "a", &with(source.clone(), "id", json!(7))).await?;
+    }
+    let stored = registry.get("/schemas/ids/7").await?.json(200)?;
+    let text = stored["schema"].as_str().unwrap();
+    let places = ["message Debit", "message Credit", "map<"].map(|part| text.find(part));
+    ensure!(places[0].is_some() && places.is_sorted(), "{text}");
+    ensure!(registry.post("/subjects/a", &source).await?.json(200)?["id"] == 7);
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_version_has_its_own_number_in_its_metadata() -> Result<()> {
     let (_broker, registry) = &start().await?;
     registry.put("/config", &json!({"compatibility": "NONE"})).await?.json(200)?;
