@@ -46,7 +46,11 @@ pub struct InstanceClaim {
 pub fn name_taken(key: &InstanceKey) -> HttpError {
     failure(
         NAME_TAKEN,
-        format!("the group has an instance {} already; use it, or DELETE it", quoted(&key.name)),
+        format!(
+            "the group has an instance {} already; choose another name. Polling or deleting that instance confirms its \
+             last records, so after a crash set its positions back to the committed offsets first",
+            quoted(&key.name)
+        ),
     )
 }
 
