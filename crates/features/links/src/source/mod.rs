@@ -228,6 +228,16 @@ impl SourceCluster {
 
     /// The first of these topics that the link may not describe. A list of all topics omits those, like deleted ones.
     pub async fn first_denied(&mut self, names: &[String]) -> LinkResult<Option<String>> {
+        self.first_answered(names, ResponseError::TopicAuthorizationFailed.code()).await
+    }
+
+    /// The first of these topics that the source shows.
+    pub async fn first_shown(&mut self, names: &[String]) -> LinkResult<Option<String>> {
+        self.first_answered(names, 0).await
+    }
+
+    /// The first of these topics whose metadata has this error code.
+    async fn first_answered(&mut self, names: &[String], code: i16) -> LinkResult<Option<String>> {
         for names in names.chunks(TOPICS_PER_REQUEST) {
             let named =
                 |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
@@ -235,9 +245,8 @@ impl SourceCluster {
                 .with_topics(Some(names.iter().map(named).collect()))
                 .with_allow_auto_topic_creation(false);
             let topics = self.call(None, 9..=12, &request).await?.topics;
-            let code = ResponseError::TopicAuthorizationFailed.code();
-            if let Some(denied) = topics.iter().find(|topic| topic.error_code == code) {
-                return Ok(Some(printable(denied.name.as_deref().map_or("", |name| name))));
+            if let Some(found) = topics.iter().find(|topic| topic.error_code == code) {
+                return Ok(Some(printable(found.name.as_deref().map_or("", |name| name))));
             }
         }
         Ok(None)

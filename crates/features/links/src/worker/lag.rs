@@ -99,6 +99,10 @@ async fn distances(
     if let Some(topic) = source.first_denied(&plan.missing).await? {
         return Err(LinkError::of_source(format!("it denies DESCRIBE on topic {topic}")));
     }
+    // The right has returned since the plan was made. A measurement would take the topic for a deleted one.
+    if let Some(topic) = source.first_shown(&plan.missing).await? {
+        return Err(LinkError::of_source(format!("it shows topic {topic} again")));
+    }
     let (ids, partitions): (Vec<_>, Vec<_>) =
         plan.topics.iter().flat_map(|topic| topic.partitions()).unzip();
     let starts = source.offsets(&partitions, EARLIEST).await?;
