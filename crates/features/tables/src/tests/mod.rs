@@ -85,5 +85,7 @@ async fn until_table(
 /// Waits until a table has all records of its topic.
 async fn until_written(broker: &MemoryBroker, name: &str) -> Result<TableReport> {
     until_table(broker, name, |report| report.lag_records == 0 && report.last_commit_ms.is_some())
-        .await
+        .await?;
+    // A report reads the status before the lag, so its counts may be those of the turn before.
+    report(broker, name).await
 }
