@@ -87,3 +87,8 @@ pub fn root() -> PathBuf {
 pub fn short_or<T>(short: T, long: T) -> T {
     if std::env::var_os("OTTLA_LONG").is_some_and(|set| set == "1") { long } else { short }
 }
+
+/// Whether a command's standard error has only lines of progress, which it prints when a busy machine makes it slow.
+pub fn is_only_progress(errors: &str) -> bool {
+    errors.lines().all(|line| line.contains(" (after ") && line.ends_with(')'))
+}

@@ -56,7 +56,7 @@ async fn fsck_names_an_object_that_is_missing_and_counts_one_that_nobody_knows()
     server.kill().await?;
 
     let (status, table, complaints) = server.run("fsck").await?;
-    ensure!(status.success() && complaints.is_empty(), "{table}{complaints}");
+    ensure!(status.success() && ottla_tests::is_only_progress(&complaints), "{table}{complaints}");
     ensure!(count(&table, "live")? > 0 && count(&table, "orphans")? == 0, "{table}");
 
     let object = an_object(&server.data().join("objects"))?.context("no object")?;

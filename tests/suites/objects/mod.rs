@@ -231,7 +231,7 @@ async fn lost_records_are_named_and_given_up_while_the_server_runs() -> Result<(
     let (status, table, complaints) = server.run_beside("fsck --repair --yes").await?;
     ensure!(status.success(), "{table}{complaints}");
     let (status, table, complaints) = server.run_beside("fsck --deep").await?;
-    ensure!(status.success() && complaints.is_empty(), "{table}{complaints}");
+    ensure!(status.success() && ottla_tests::is_only_progress(&complaints), "{table}{complaints}");
     ensure!(log_start(&mut client, TOPIC, 0).await? == 0);
     ensure!(log_start(&mut client, TOPIC, 1).await? == 10, "it begins behind its lost records");
     let read = Read { bootstrap: &bootstrap, topic: TOPIC, partitions: 1, count: 30 };
@@ -312,7 +312,7 @@ async fn fsck_names_every_kind_of_damage() -> Result<()> {
     let (status, table, complaints) = server.run("fsck --deep --repair --yes").await?;
     ensure!(status.success() && table.contains(" 3 objects were rewritten"), "{table}{complaints}");
     let (status, table, complaints) = server.run("fsck --deep").await?;
-    ensure!(status.success() && complaints.is_empty(), "{table}{complaints}");
+    ensure!(status.success() && ottla_tests::is_only_progress(&complaints), "{table}{complaints}");
     scratch.done();
     Ok(())
 }

@@ -94,7 +94,8 @@ impl ForeignNames {
             "patternType" => "LITERAL".into(),
             "quota" => "producer_byte_rate".into(),
             "to" => "last".into(),
-            "at" => 1.into(),
+            "at" | "version" => 1.into(),
+            "schema" => r#""int""#.into(),
             "offsets" => json!([{"partition": 0, "from": 0, "to": 1}]),
             _ => return None,
         })
