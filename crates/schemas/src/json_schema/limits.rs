@@ -14,8 +14,11 @@ pub const REMEMBERED_TRIAL_STEPS_MIN: u64 = 128;
 /// The verdicts that one validation remembers, of about 50 bytes each.
 pub const REMEMBERED_TRIALS_MAX: usize = 100_000;
 
-/// The pairs of subschemas that a comparison is inside at once. It fits the same stack.
-pub const COMPARISON_DEPTH_MAX: usize = 400;
+/// The pairs of subschemas that a comparison is inside at once. It fits the same stack, also without optimisation.
+pub const COMPARISON_DEPTH_MAX: usize = 300;
+
+/// The references through which a comparison follows a `$ref`. A longer chain is taken for a circle.
+pub const REFERENCE_CHAIN_MAX: usize = 400;
 
 /// The nested subschemas of one value in which the evaluation of its members is compared.
 pub const COVERAGE_DEPTH_MAX: usize = 100;

@@ -26,7 +26,7 @@ mod unevaluated;
 
 use std::collections::BTreeMap;
 
-use super::limits::COMPARISON_DEPTH_MAX;
+use super::limits::{COMPARISON_DEPTH_MAX, REFERENCE_CHAIN_MAX};
 use super::node::{JsonConditional, JsonNodeId, JsonRule, JsonSchemaGraph};
 use crate::{CompatibilityPolicy, Incompatibility, SchemaError, WorkBudget};
 use findings::JsonFindings;
@@ -96,7 +96,7 @@ fn resolved(
     mut id: JsonNodeId,
     budget: &mut WorkBudget,
 ) -> Result<JsonNodeId, SchemaError> {
-    for _ in 0..COMPARISON_DEPTH_MAX {
+    for _ in 0..REFERENCE_CHAIN_MAX {
         budget.spend(1)?;
         match &graph[id].rule {
             JsonRule::Reference(target) => id = *target,
@@ -108,7 +108,7 @@ fn resolved(
         }
     }
     Err(SchemaError::limit(format!(
-        "a $ref is circular, or leads through more than {COMPARISON_DEPTH_MAX} others"
+        "a $ref is circular, or leads through more than {REFERENCE_CHAIN_MAX} others"
     )))
 }
 
