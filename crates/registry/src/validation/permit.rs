@@ -116,9 +116,7 @@ impl AllowedSubjects<'_> {
         let subject = SubjectName::stored("", subject.name());
         let name = match self.strategy {
             SubjectStrategy::TopicName => None,
-            SubjectStrategy::RecordName => {
-                Some(subject.name()).filter(|_| !subject.is_of_a_topic())
-            }
+            SubjectStrategy::RecordName => (!subject.is_of_a_topic()).then_some(subject.name()),
             SubjectStrategy::TopicRecordName | SubjectStrategy::TopicNameOrTopicRecordName => {
                 subject.record_name_in(topic)
             }
