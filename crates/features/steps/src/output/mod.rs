@@ -66,6 +66,8 @@ pub struct StepReceipt {
 struct CurrentStep {
     step: u64,
     tally: RecordTally,
+    /// It has ended with fewer records than before. The flag outlasts the stored count, which an expiry removes.
+    has_ended_short: bool,
 }
 
 /// The course of a write that has failed.
@@ -145,13 +147,11 @@ impl StepOutput {
     pub fn start_step(&mut self, step: u64) -> Result<Option<StepWarning>> {
         self.store.endpoint.check_number(step)?;
         self.check_unexpired(step)?;
-        let ended = self.current.replace(CurrentStep { step, tally: RecordTally::default() });
-        let is_short = |ended: &CurrentStep| {
-            ended.step < step && ended.tally.count < self.written.tally(ended.step).count
-        };
-        let warning = ended.filter(is_short).map(|ended| StepWarning::Fewer(ended.step));
-        self.log(warning.as_slice());
-        Ok(warning)
+        self.note_end_before(step);
+        let begun = CurrentStep { step, tally: RecordTally::default(), has_ended_short: false };
+        let ended = self.current.replace(begun);
+        let short = ended.filter(|ended| ended.step < step && ended.has_ended_short);
+        Ok(short.map(|ended| StepWarning::Fewer(ended.step)))
     }
 
     /// Writes the next records of the step, all or none. Readers see them when it returns.
@@ -186,10 +186,14 @@ impl StepOutput {
 
     /// Forgets the positions of the steps before this one. They cannot be started again.
     ///
+    /// If the present step is among them and has fewer records than before, that is logged now, and the next
+    /// [`start_step`](Self::start_step) returns the warning.
+    ///
     /// # Errors
     /// When the output is fenced.
     pub async fn expire_step(&mut self, step: u64) -> Result<()> {
         self.store.endpoint.check_number(step)?;
+        self.note_end_before(step);
         for _ in 0..ATTEMPTS_MAX {
             if step <= self.written.first {
                 return Ok(());
@@ -213,12 +217,23 @@ impl StepOutput {
         &self.changes
     }
 
+    /// Compares the present step with its stored count, if it precedes `next` and so has ended.
+    fn note_end_before(&mut self, next: u64) {
+        let Some(current) = &mut self.current else { return };
+        let is_short = current.tally.count < self.written.tally(current.step).count;
+        if current.step < next && is_short && !current.has_ended_short {
+            current.has_ended_short = true;
+            let warning = StepWarning::Fewer(current.step);
+            self.log(&[warning]);
+        }
+    }
+
     async fn write_all(&mut self, records: &[Record]) -> Result<StepReceipt> {
         let unstarted = || self.store.endpoint.invalid("call `start_step` before the first write");
         let before = self.current.ok_or_else(unstarted)?;
         let mut failure = self.store.endpoint.contended();
         for _ in 0..ATTEMPTS_MAX {
-            let mut current = before;
+            let mut current = CurrentStep { has_ended_short: false, ..before };
             self.check_unexpired(current.step)?;
             let receipt = self.written.judge(&mut current, records);
             if receipt.appended > 0 {

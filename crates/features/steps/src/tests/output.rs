@@ -91,6 +91,25 @@ async fn other_fewer_or_more_records_in_an_earlier_step_give_a_warning() -> Resu
 }
 
 #[tokio::test]
+async fn a_step_with_fewer_records_gives_its_warning_also_after_a_checkpoint() -> Result<()> {
+    let (ottla, factory) = start(1).await?;
+    let mut output = open(&factory).await?;
+    for (step, values) in [(0, 0..3), (1, 3..5)] {
+        output.start_step(step)?;
+        output.write(numbered(values)).await?;
+    }
+    let mut output = open(&factory).await?;
+    output.start_step(0)?;
+    for (next, values, warning) in [(1, 90..92, Some(StepWarning::Fewer(0))), (2, 3..5, None)] {
+        write(&mut output, values, 0, &[]).await?;
+        output.flush().await?;
+        output.expire_step(next).await?;
+        ensure!(output.start_step(next)? == warning);
+    }
+    expect_stored(&ottla, 0..5).await
+}
+
+#[tokio::test]
 async fn an_expired_step_cannot_be_started_again() -> Result<()> {
     let (ottla, factory) = start(1).await?;
     let mut output = open(&factory).await?;
