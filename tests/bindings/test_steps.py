@@ -62,6 +62,18 @@ def test_the_consumer_commits_and_a_successor_replays(ottla_broker):
         first.commit(2)
 
 
+def test_a_reader_yields_the_events_of_a_step_and_may_stop_after_the_end(ottla_broker):
+    event = ottla.StepEvent
+    ottla_broker.producer().send("in", "a")
+    step_input = ottla_broker.step_input("engine", "in", records_max=1)
+    with step_input.reader(0) as reader:
+        assert [next(reader)[0] for _ in range(2)] == [event.RECORDS, event.FULL]
+        step_input.commit(0)
+        assert next(reader) == (event.END, [])
+    replayed = [(kind, [record.value for record in fed]) for kind, fed in step_input.reader(0)]
+    assert replayed == [(event.RECORDS, [b"a"]), (event.END, []), (event.DURABLE, [])]
+
+
 def test_another_thread_commits_the_open_step_or_closes_the_input(ottla_broker):
     ottla_broker.producer().send("in", "a")
     step_input = ottla_broker.step_input("engine", "in")

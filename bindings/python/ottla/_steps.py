@@ -4,6 +4,7 @@ import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
+from typing import Self
 
 from . import _native as native
 from ._handles import Handle
@@ -11,6 +12,8 @@ from ._values import Record, StoredRecord
 
 
 class StepEvent(IntEnum):
+    """The events of a step, in their order. StepConsumer describes each."""
+
     RECORDS = 1
     FULL = 2
     END = 3
@@ -65,6 +68,26 @@ class StepEndpoint(Handle):
         return native.call("step_changes", native.notes, self._handle)
 
 
+class StepReader(Handle):
+    """Yields each event of a step with its records, which only RECORDS has. It ends after DURABLE; after an error it tries again."""
+
+    def __init__(self, handle: int, step_input: "StepInput") -> None:
+        super().__init__(handle)
+        self._input = step_input
+        self._has_ended = False
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> tuple[StepEvent, list[StoredRecord]]:
+        if self._has_ended:
+            raise StopIteration
+        # The check fails once another thread has closed the input.
+        event, records = native.call("next_event", read_event, self._handle, check=self._input.steps)
+        self._has_ended = event == StepEvent.DURABLE
+        return event, records
+
+
 class StepInput(StepEndpoint):
     """Divides topics into numbered steps. A recorded step has the same records in the same order every time."""
 
@@ -75,11 +98,10 @@ class StepInput(StepEndpoint):
         NotFoundError before its end. Without until_durable, it returns after the end.
         """
         last = StepEvent.DURABLE if until_durable else StepEvent.END
-        with Handle(native.call("read_step", native.handle, self._handle, native.int64(step))) as reader:
+        with self.reader(step) as reader:
             event = None
             while event != last:
-                # The check fails once another thread has closed the input.
-                event, records = native.call("next_event", read_event, reader._handle, check=self.steps)
+                event, records = next(reader)
                 match event:
                     case StepEvent.RECORDS:
                         consumer.records(step, records)
@@ -89,6 +111,10 @@ class StepInput(StepEndpoint):
                         consumer.end(step)
                     case StepEvent.DURABLE:
                         consumer.durable(step)
+
+    def reader(self, step: int) -> StepReader:
+        """The events of read, one at a time. An engine may stop after END, and so avoid the wait for DURABLE."""
+        return StepReader(native.call("read_step", native.handle, self._handle, native.int64(step)), self)
 
     def commit(self, step: int) -> None:
         """Ends and records the open step. If nobody has begun to read it, it has the records that the topics have now."""
