@@ -10,6 +10,7 @@ mod recent_commits;
 mod reset;
 mod streams;
 mod summary;
+mod task_offsets;
 
 pub use commit::{CommitAuthor, CommitTransaction};
 pub use read_offsets::{

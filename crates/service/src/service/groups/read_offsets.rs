@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::GroupService;
 use super::commit::TOPIC_BYTES;
+use super::task_offsets::task_topic_of;
 use crate::late_requests::deadlines::timeout_at;
 use crate::service::{
     AclOperation, PartitionsOf, ResponseSizes, ServiceErrorKind as Kind, TopicKey,
@@ -125,6 +126,10 @@ impl GroupService<'_> {
         let has_unknown = ids.contains(&Err(Kind::UnknownTopic));
         let known = requested.as_ref().filter(|_| !has_unknown);
         let partitions = known.map(|requested| known_partitions(requested, &ids));
+        let tasks = task_topic_of(group).and_then(|(topic, pipeline)| {
+            let position = requested.iter().flatten().position(|named| named.topic == topic)?;
+            Some((pipeline, ids[position].ok()?))
+        });
         let read = async {
             // First: a transaction that commits between the two reads must not leave the old offset as stable.
             let pending = match requires_stable {
@@ -136,6 +141,10 @@ impl GroupService<'_> {
             if offsets.values().any(is_start) {
                 let raised = timeout_at(deadline, Box::pin(self.raise_starts(&mut offsets))).await;
                 raised.unwrap_or(Err(GroupError::Loading))?;
+            }
+            if let Some((pipeline, topic)) = &tasks {
+                let begun = Box::pin(self.begin_at_first_tasks(pipeline, *topic, &mut offsets));
+                timeout_at(deadline, begun).await.unwrap_or(Err(GroupError::Loading))?;
             }
             Ok((pending, offsets))
         };
@@ -162,16 +171,8 @@ impl GroupService<'_> {
         if has_unknown && is_behind() {
             return loading(requested);
         }
-        let fetched = requested.into_iter().zip(ids).map(|(named, id)| {
-            let find = |index| {
-                offsets.get(&PartitionId { topic: id.ok()?, index: PartitionIndex(index) }).cloned()
-            };
-            let partitions = named.indexes().map(|index| (index, find(index))).collect();
-            let is_denied = id == Err(Kind::TopicDenied);
-            let unstable = id.map_or(Vec::new(), |topic| indexes_in(&pending, topic));
-            TopicOffsets { topic: named.topic, partitions, is_denied, unstable }
-        });
-        Ok(fetched.collect())
+        let fetched = requested.into_iter().zip(ids);
+        Ok(fetched.map(|(named, id)| topic_offsets(named, id, &offsets, &pending)).collect())
     }
 
     /// Raises the offsets that a growth has committed to their log starts. Retention may have passed them, and a
@@ -216,6 +217,22 @@ impl GroupService<'_> {
         };
         by_topic.into_iter().filter_map(fetched).collect()
     }
+}
+
+/// The offsets of the requested partitions of one topic.
+fn topic_offsets(
+    named: PartitionsOf<String, ()>,
+    id: Result<TopicId, Kind>,
+    offsets: &BTreeMap<PartitionId, CommittedOffset>,
+    pending: &[PartitionId],
+) -> TopicOffsets {
+    let find = |index| {
+        offsets.get(&PartitionId { topic: id.ok()?, index: PartitionIndex(index) }).cloned()
+    };
+    let partitions = named.indexes().map(|index| (index, find(index))).collect();
+    let is_denied = id == Err(Kind::TopicDenied);
+    let unstable = id.map_or(Vec::new(), |topic| indexes_in(pending, topic));
+    TopicOffsets { topic: named.topic, partitions, is_denied, unstable }
 }
 
 /// Whether a growth has committed an offset, and no consumer.
