@@ -77,19 +77,29 @@ impl<'a> WorkerResult<'a> {
         Self { token, fields }
     }
 
+    /// Whether it only reports the start of its task.
+    pub fn is_start(&self) -> bool {
+        self.report(&[]) == Ok(WorkerReport::Started)
+    }
+
     /// Its meaning for a stage with these outputs, or the reason of its refusal.
     pub fn report(&self, declared: &[StageOutput]) -> Result<WorkerReport, String> {
         let fields = self.fields.as_ref().map_err(String::clone)?;
-        if let Some(error) = fields.error {
+        let has_outputs = fields.outputs.is_some() || fields.outputs_base64.is_some();
+        // Some languages write a zero value for each field that a worker has not set.
+        let has_zero_values = fields.error.is_some_and(|error| error.get() == "\"\"")
+            && (has_outputs || fields.started == Some(true));
+        if let Some(error) = fields.error.filter(|_| !has_zero_values) {
             let reason =
                 serde_json::from_str(error.get()).unwrap_or_else(|_| error.get().to_owned());
             return Ok(WorkerReport::Error { reason, may_retry: fields.retry != Some(false) });
         }
-        let has_outputs = fields.outputs.is_some() || fields.outputs_base64.is_some();
         match fields.started {
             Some(true) if !has_outputs => Ok(WorkerReport::Started),
             Some(false) if !has_outputs => Err("`started` of a result can only be true".to_owned()),
-            _ if fields.retry.is_some() => Err("the result has `retry` without `error`".to_owned()),
+            _ if fields.retry.is_some() && !has_zero_values => {
+                Err("the result has `retry` without `error`".to_owned())
+            }
             _ => fields.outputs(declared).map(WorkerReport::Outputs),
         }
     }

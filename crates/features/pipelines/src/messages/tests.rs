@@ -102,6 +102,13 @@ fn a_result_has_outputs_an_error_or_a_start() {
     assert_eq!(report(r#"{"started": true}"#), Ok(WorkerReport::Started));
     let error =
         |reason: &str, may_retry| Ok(WorkerReport::Error { reason: reason.into(), may_retry });
+    for zero_values in [r#""error": """#, r#""error": "", "retry": false, "started": false"#] {
+        let value = format!(r#"{{"outputs": {{"x": 1}}, {zero_values}}}"#);
+        assert_eq!(report(&value), output(true, "1", None));
+    }
+    assert_eq!(report(r#"{"started": true, "error": ""}"#), Ok(WorkerReport::Started));
+    assert_eq!(report(r#"{"error": ""}"#), error("", true));
+    assert_eq!(report(r#"{"outputs": {"x": 1}, "error": "why"}"#), error("why", true));
     assert_eq!(report(r#"{"error": "why"}"#), error("why", true));
     assert_eq!(report(r#"{"error": [1], "retry": false}"#), error("[1]", false));
 }
