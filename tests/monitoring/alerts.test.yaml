@@ -595,5 +595,5 @@ tests:
         exp_alerts:
           - exp_labels: {job: a, severity: ticket, id: stage_without_workers}
             exp_annotations:
-              summary: A pipeline fails or has a stage without workers, or it or a step input loses records.
+              summary: A pipeline fails or has a stage that is blocked or has no workers, or it or a step input loses records.
               runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#stage_without_workers

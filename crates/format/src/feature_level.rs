@@ -141,6 +141,9 @@ pub const ESCAPED_NAMES_FROM: FeatureLevel = FeatureLevel(16);
 /// From this level on, the documents of a pipeline name the user that has stored its definition.
 pub const PIPELINE_OWNERS_FROM: FeatureLevel = FeatureLevel(16);
 
+/// From this level on, the instances of a pipeline store the time-outs of their tasks.
+pub const PIPELINE_CLOCKS_FROM: FeatureLevel = FeatureLevel(16);
+
 /// From this level on, every broker cancels a forwarded request when its client has given it up.
 pub const FORWARDS_CANCELLED_FROM: FeatureLevel = FeatureLevel(16);
 

@@ -47,12 +47,13 @@ const OPEN_TRANSACTION: &str = "from confluent_kafka import Producer
 p = Producer({'bootstrap.servers': '10.0.0.1:9092', 'transactional.id': 'billing-1'})
 p.init_transactions(); p.begin_transaction(); p.produce('orders', 'open'); p.flush()";
 
-/// Makes the pipeline `billing`, whose two instances fail.
+/// Makes the pipeline `billing`, whose first two instances fail. The third runs, and the fourth completes.
 const FAILED_INSTANCE: &str = r#"ottla apply -f - <<< '{topics: [{name: receipts, partitions: 1}],
         pipelines: [{name: billing, source: receipts, stages: [{name: price}]}]}' &&
-    seq 2 | ottla topic produce receipts &&
-    ottla topic consume pipeline.billing.price.tasks --count 2 |
-    sed 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
+    seq 4 | ottla topic produce receipts &&
+    ottla topic consume pipeline.billing.price.tasks --count 4 |
+    sed -e '/"instance":"0-2-/d' -e '/"instance":"0-3-/s/.*"task":"\([^"]*\)".*/{"task": "\1"}/' \
+        -e 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
     ottla topic produce pipeline.billing.price.results"#;
 
 /// A Python program that makes the source `billing-db`.
@@ -341,7 +342,9 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
         }
         "pipeline" => {
             machine.run(FAILED_INSTANCE).await?;
-            machine.until_success("ottla pipeline describe billing | grep '2 failed'").await?;
+            machine
+                .until_success("ottla pipeline describe billing | grep '2 failed, 1 completed'")
+                .await?;
         }
         "source" => {
             let python = tool("python/bin/python")?;

@@ -91,6 +91,8 @@ async fn pipelines_and_sources_need_their_rights_and_changes_are_audited() -> Re
         "pipeline pause billing",
         "pipeline retry billing",
         "pipeline discard billing --yes",
+        "pipeline fail billing 0-0",
+        "pipeline rerun billing 0-0",
         "pipeline instances billing",
         "pipeline delete billing --yes",
         "source delete shop --yes",

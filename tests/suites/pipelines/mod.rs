@@ -3,6 +3,8 @@
 mod changes;
 mod guards;
 mod layers;
+mod offsets;
+mod overrule;
 mod rules;
 mod tenants;
 mod timeouts;

@@ -35,20 +35,20 @@ async fn one_valid_result_counts_also_across_a_kill() -> Result<()> {
     server.kill().await?;
     server.start().await?;
     pipeline.succeed(&first, "late").await?;
+    pipeline.until("/stages/0/ignored", 2).await?;
     let next = pipeline.tasks("b", 1).await?.remove(0);
     ensure!(next["inputs"] == json!({"a": {"x": "counts"}}), "{next}");
     pipeline.succeed(&next, "last").await?;
-    pipeline.until("/stages/0/ignored", 2).await?;
     let status = pipeline.until("/counts/completed", 1).await?;
     ensure!(status["counts"]["filtered"] == 1 && status["stages"][0]["refused"] == 3, "{status}");
     ensure!(pipeline.outputs("a").await? == json!(["counts"]));
     let outputs = pipeline.records("pipeline.p.b.out.x").await?;
     ensure!(column(&outputs, "/key") == json!(["ada"]), "{outputs}");
     let history = column(&pipeline.instance("0-1").await?["history"], "/kind");
-    ensure!(
-        history == json!(["issued", "refused", "issued", "completed", "issued", "completed"]),
-        "{history}"
-    );
+    // The duplicate and the late result follow the task of the second stage.
+    let expected =
+        ["issued", "refused", "issued", "completed", "issued", "refused", "refused", "completed"];
+    ensure!(history == json!(expected), "{history}");
     scratch.done();
     Ok(())
 }
@@ -158,6 +158,10 @@ async fn more_payloads_than_the_engine_keeps_reach_their_tasks() -> Result<()> {
         pipeline.produce("orders", json!([{"value": value(number)}])).await?;
     }
     pipeline.until("/counts/running", 20).await?;
+    // A new engine has no payload, however much memory it may keep.
+    for operation in ["pause", "resume"] {
+        pipeline.operate(operation, json!({})).await?.json(200)?;
+    }
     let wait = Wait::new("the tasks", SOON);
     for stage in ["a", "b"] {
         let mut offset = json!(0);

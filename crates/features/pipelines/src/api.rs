@@ -46,9 +46,15 @@ api_operations! {
     /// Forgets failed instances. Repeat it while `next` is set. Needs the rights of a retry.
     "POST /v1/pipeline-discard", Namespace, Operate("DiscardInstances") => self::discard_instances
         as DISCARD_INSTANCES: InstanceDiscard => FailedHandled;
+    /// Fails a running instance. Needs the rights of a retry.
+    "POST /v1/pipeline-fail", Namespace, Operate("FailInstance") => self::fail_instance
+        as FAIL_INSTANCE: InstanceFailure => NoFields;
+    /// Runs a completed instance again, in the present version. Needs the rights of a retry, and READ on the source and the history topic.
+    "POST /v1/pipeline-rerun", Namespace, Operate("RerunInstance") => self::rerun_instance
+        as RERUN_INSTANCE: NamedInstance => NoFields;
 }
 
-/// The turns of retries and discards, which bound the memory of their scans.
+/// The turns of changes of instances, which bound the memory of their scans.
 pub(crate) struct HandlingTurns(pub FairSemaphore);
 
 /// One pipeline.
@@ -123,6 +129,18 @@ pub struct InstanceDiscard {
     pub cursor: Option<String>,
 }
 
+/// The running instance to fail.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InstanceFailure {
+    /// The pipeline's name.
+    pub pipeline: String,
+    /// The instance's id, or `PARTITION-OFFSET` of its source record.
+    pub instance: String,
+    /// A text for its history.
+    pub reason: Option<String>,
+}
+
 async fn list_pipelines(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<PipelineStatus>> {
     let (pipelines, caller) = pipelines_of(call)?;
     let all = Box::pin(pipelines.list(&caller)).await?;
@@ -186,6 +204,21 @@ async fn discard_instances(call: &ApiCall, discard: InstanceDiscard) -> ApiResul
     let (pipelines, caller) = pipelines_of(call)?;
     let _turn = call.state::<HandlingTurns>().0.acquire(call.key()).await;
     Ok(Box::pin(pipelines.discard(&caller, &pipeline, &selection)).await?)
+}
+
+async fn fail_instance(call: &ApiCall, failure: InstanceFailure) -> ApiResult<NoFields> {
+    let InstanceFailure { pipeline, instance, reason } = failure;
+    let (pipelines, caller) = pipelines_of(call)?;
+    let _turn = call.state::<HandlingTurns>().0.acquire(call.key()).await;
+    Box::pin(pipelines.fail(&caller, &pipeline, &instance, reason.as_deref())).await?;
+    Ok(NoFields {})
+}
+
+async fn rerun_instance(call: &ApiCall, named: NamedInstance) -> ApiResult<NoFields> {
+    let (pipelines, caller) = pipelines_of(call)?;
+    let _turn = call.state::<HandlingTurns>().0.acquire(call.key()).await;
+    Box::pin(pipelines.rerun(&caller, &named.pipeline, &named.instance)).await?;
+    Ok(NoFields {})
 }
 
 fn pipelines_of(call: &ApiCall) -> ApiResult<(Pipelines, Caller)> {

@@ -94,8 +94,50 @@ pub const HEADERS_MAX: usize = 10_000;
 /// A smaller fetch without compression is decoded on the engine's thread, which saves a hand-over.
 pub const DECODED_IN_PLACE_BYTES: usize = 256 << 10;
 
-/// The most payloads that an engine keeps between two rounds. It reads the others back from the state topic.
+/// Between two rounds, payloads may have all of the first number that the budget allows, or half of what it allows, up to the
+/// second. An engine reads the others back from the state topic.
 pub const PAYLOAD_CACHE_BYTES: usize = 16 << 20;
+pub const PAYLOAD_CACHE_BYTES_MAX: usize = 256 << 20;
+
+/// The part of those that payloads from such reads keep, although written ones need it: a few fetches.
+pub const READ_PAYLOAD_BYTES: usize = 4 << 20;
+
+/// A longer key of a source record is cached only with its payload.
+pub const CACHED_KEY_BYTES_MAX: usize = 256;
+
+/// The size of the filter of failed instances. With all its bits, one in 5,000 other instances passes it.
+pub const FILTER_BITS_PER_INSTANCE: u64 = 64;
+pub const FAILED_FILTER_BITS_MIN: u64 = 1 << 16;
+pub const FAILED_FILTER_BITS_MAX: u64 = 1 << 25;
+
+/// The instances that one scan of the failed ones looks for. Each record has a few KiB at most.
+pub const LATE_INSTANCES_MAX: usize = 2_000;
+
+/// The ended attempts in a partition whose results a judge still expects. Each duplicate result is compared with them.
+pub const ABANDONED_TASKS_MAX: usize = 32;
+
+/// A time-out that has ended without an engine gets this much more, once. It covers the reconnection of a producer.
+pub const OUTAGE_GRACE_MS: i64 = 15_000;
+
+/// The strikes of a partition at which its tasks are taken back: three lost members that have answered nothing. Once a stage
+/// is isolated, two suffice.
+pub const STRIKES_MAX: u32 = 6;
+pub const ISOLATED_STRIKES_MAX: u32 = 4;
+
+/// The lost members that fail the attempt of an isolated task. The first may still have read from the earlier offsets.
+pub const LOST_MEMBERS_PER_ATTEMPT: u8 = 2;
+
+/// The tasks that are taken back from a lost member. After a false alarm, a worker may get each of them twice.
+pub const RECALLED_TASKS_MAX: usize = 2_000;
+
+/// The first of those are written one at a time. Each costs a round trip through a worker.
+pub const SUSPECTS_MAX: usize = 32;
+
+/// An isolation ends when the stage may have so many unanswered tasks.
+pub const ISOLATION_WINDOW_MAX: usize = 1_024;
+
+/// The members lost in a row from which a stage has a finding. A deployment replaces the member of a partition once.
+pub const REPORTED_LOST_MEMBERS: u32 = 2;
 
 /// The memory of an instance in the engine's maps, without its record.
 pub const INSTANCE_OVERHEAD_BYTES: usize = 300;

@@ -247,9 +247,9 @@ pub enum InstanceEventKind {
     Started,
     /// A result has counted.
     Completed,
-    /// A worker has reported an error.
+    /// A worker has reported an error, or has crashed with the task.
     Error,
-    /// A result was refused.
+    /// A result was refused, or has come too late to count.
     Refused,
     /// A worker has not answered in time.
     TimedOut,
@@ -306,4 +306,12 @@ pub(crate) struct StageHealth {
     pub failed: u64,
     pub workers: u32,
     pub unserved_since: Option<i64>,
+    /// The part of `waiting` that is not written, because the stage is isolated.
+    pub withheld: u64,
+    /// The members of its consumer group that have left in a row with the same tasks.
+    pub lost_workers: u32,
+    /// Since when tasks have waited for a member that is silent after a time-out.
+    pub overdue_since: Option<i64>,
+    /// The instance that is the likely cause of either.
+    pub suspect: Option<String>,
 }

@@ -79,6 +79,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("iceberg_lagging", Warning, "ottla table list"),
     ("pipeline_failing", Warning, "ottla pipeline list"),
     ("pipeline_loses_records", Warning, "ottla pipeline list"),
+    ("stage_blocked", Warning, "ottla pipeline list"),
     ("stage_without_workers", Warning, "ottla pipeline list"),
     ("step_input_loses_records", Warning, "ottla source list"),
     ("job_failing", Warning, "ottla job list"),

@@ -24,6 +24,8 @@ use crate::options::LISTENER_DEFAULT;
 pub struct GroupOverview {
     /// `classic`, `consumer`, `share` or `streams`.
     pub protocol: &'static str,
+    /// The number of its rebalances, or its epoch.
+    pub generation: i32,
     /// In the order of their ids.
     pub members: Vec<MemberOverview>,
     /// Its committed offsets.
@@ -138,6 +140,7 @@ impl Service {
         let deliveries = if is_shared { self.share_progress(&group).await? } else { Vec::new() };
         let are_consumers = stored.kind != GroupKind::Classic
             || stored.metadata.as_ref().is_some_and(|one| &*one.protocol_type == CONSUMER);
+        let generation = stored.metadata.as_ref().map_or(0, |metadata| metadata.generation);
         let members =
             stored.metadata.into_iter().flat_map(|metadata| metadata.members).map(|member| {
                 let assignment = are_consumers.then(|| assignment_of(groups, stored.kind, &member));
@@ -145,6 +148,7 @@ impl Service {
             });
         Ok(GroupOverview {
             protocol: stored.kind.name(),
+            generation,
             deliveries,
             members: members.collect(),
             time: self.context.clock.now(),

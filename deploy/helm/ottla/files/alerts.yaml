@@ -255,11 +255,11 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#link_lagging
 
       - alert: OttlaPipelineStalled
-        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"pipeline_failing|pipeline_loses_records|stage_without_workers|step_input_loses_records"}) > 0
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"pipeline_failing|pipeline_loses_records|stage_blocked|stage_blocked|stage_without_workers|step_input_loses_records"}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: A pipeline fails or has a stage without workers, or it or a step input loses records.
+          summary: A pipeline fails or has a stage that is blocked or has no workers, or it or a step input loses records.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#{{ $labels.id }}
 
       - alert: OttlaTableBehind

@@ -44,16 +44,19 @@ record ottla user revoke alice -o json
 record ottla user delete alice --yes -o json
 
 ottla apply -f - <<<'pipelines: [{name: billing, source: prices, stages: [{name: price, outputs: [total]}]}]'
-seq 2 | ottla topic produce prices
-ottla topic consume pipeline.billing.price.tasks --count 2 |
-  sed 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
+seq 3 | ottla topic produce prices
+ottla topic consume pipeline.billing.price.tasks --count 3 |
+  sed -e '/"instance":"0-2-/s/.*"task":"\([^"]*\)".*/{"task": "\1", "outputs": {"total": 1}}/' \
+    -e 's/.*"task":"\([^"]*\)".*/{"task": "\1", "error": "no price", "retry": false}/' |
   ottla topic produce pipeline.billing.price.results
-eventually prints '2 failed' ottla pipeline describe billing
+eventually prints '2 failed, 1 completed' ottla pipeline describe billing
 record ottla pipeline list -o json
 record ottla pipeline describe billing -o json
 record ottla pipeline instances billing --state failed -o json
 record ottla pipeline instances billing 0-1 -o json
 record ottla pipeline retry billing 0-1 -o json
+record ottla pipeline fail billing 0-1 -o json
+record ottla pipeline rerun billing 0-2 -o json
 record ottla pipeline discard billing --yes -o json
 record ottla pipeline pause billing -o json
 record ottla pipeline resume billing -o json

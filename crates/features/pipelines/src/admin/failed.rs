@@ -1,32 +1,24 @@
-//! The retry and the discard of failed instances. Each is one transaction of the administrator, also during a pause.
+//! The retry and the discard of failed instances.
 
 use ottla_env::compiled_once;
-use ottla_model::{AclOperation, ResourceType};
 use ottla_service::Caller;
 
+use super::Pipelines;
+use super::change::{InstanceChange, InstancePlan, perform};
 use super::instances::{InstanceFilter, InstanceScan, find_slot, invalid_cursor, parse_id};
-use super::{Pipelines, give_up, take_over, topics};
 use crate::error::{PipelineError, PipelineResult};
-use crate::judge::RoundWrites;
-use crate::limits::{HANDLED_INSTANCES_MAX, QUEUED_MAX, TAKEOVER_ATTEMPTS_MAX};
-use crate::log::{PipelineAccess, PipelineWriter};
+use crate::limits::HANDLED_INSTANCES_MAX;
+use crate::log::PipelineAccess;
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, InstanceRecord, PROGRESS_KEY, PipelineDocuments,
-    RUNNING_PARTITION, StagePhase, WRITER_KEY, version_key,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, PipelineDocuments, RUNNING_PARTITION,
+    StagePhase,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FailedAction {
+pub(super) enum FailedAction {
     Retry,
     Discard,
-}
-
-/// The effects of an action, before they are written.
-struct FailedPlan {
-    documents: PipelineDocuments,
-    writes: RoundWrites,
-    handled: FailedHandled,
 }
 
 impl Pipelines {
@@ -39,7 +31,8 @@ impl Pipelines {
         name: &str,
         selection: &FailedSelection,
     ) -> Result<FailedHandled, PipelineError> {
-        Box::pin(handle(self.access(caller, name)?, selection, FailedAction::Retry)).await
+        let change = InstanceChange::OfFailed(selection, FailedAction::Retry);
+        Box::pin(perform(self.access(caller, name)?, change)).await
     }
 
     /// Forgets failed instances. It needs the same rights.
@@ -53,70 +46,17 @@ impl Pipelines {
         if selection.from_stage.is_some() {
             return Err(PipelineError::invalid("only a retry begins from a stage"));
         }
-        Box::pin(handle(self.access(caller, name)?, selection, FailedAction::Discard)).await
+        let change = InstanceChange::OfFailed(selection, FailedAction::Discard);
+        Box::pin(perform(self.access(caller, name)?, change)).await
     }
 }
 
-async fn handle(
-    access: PipelineAccess<'_>,
-    selection: &FailedSelection,
-    action: FailedAction,
-) -> PipelineResult<FailedHandled> {
-    let id = access.names.transactional_id();
-    topics::require(access, AclOperation::Write, ResourceType::TransactionalId, &id)?;
-    // A request that changes nothing leaves the engine alone.
-    let preview = plan(access, access.documents().await?, selection, action).await?;
-    if preview.handled.instances == 0 {
-        return Ok(preview.handled);
-    }
-    drop(preview);
-    topics::require(access, AclOperation::Write, ResourceType::Topic, &access.names.state_topic())?;
-    let mut attempts = 1;
-    loop {
-        let (mut writer, documents) = take_over(access).await?;
-        let handled = match plan(access, documents, selection, action).await {
-            Ok(plan) => Box::pin(commit(access, &mut writer, plan)).await,
-            Err(error) => Err(error),
-        };
-        let error = match handled {
-            Ok(handled) => return Ok(handled),
-            Err(error) => error,
-        };
-        // An engine that starts can fence this producer before it sees the administrator's mark.
-        let may_repeat = error.is_fenced() && attempts < TAKEOVER_ATTEMPTS_MAX;
-        let error = give_up(writer, error).await;
-        if !may_repeat {
-            return Err(error);
-        }
-        attempts += 1;
-    }
-}
-
-async fn commit(
-    access: PipelineAccess<'_>,
-    writer: &mut PipelineWriter<'_>,
-    plan: FailedPlan,
-) -> PipelineResult<FailedHandled> {
-    let FailedPlan { mut documents, writes, handled } = plan;
-    let (state, _) = access.state(&documents).await?;
-    writer
-        .write(&[access.target(&state).await?], &writes)
-        .await
-        .map_err(|failure| failure.error)?;
-    let mut change = writer.next_change().remove(WRITER_KEY);
-    for version in documents.progress.remove_unused_versions() {
-        change = change.remove(&version_key(version));
-    }
-    writer.commit(change.put(PROGRESS_KEY, stored::encode(&documents.progress))).await?;
-    Ok(handled)
-}
-
-async fn plan(
+pub(super) async fn plan(
     access: PipelineAccess<'_>,
     documents: PipelineDocuments,
     selection: &FailedSelection,
     action: FailedAction,
-) -> PipelineResult<FailedPlan> {
+) -> PipelineResult<InstancePlan> {
     let only = selection.instance.as_deref().map(|id| parse_id(&documents, id)).transpose()?;
     let cursor = selection
         .cursor
@@ -124,21 +64,19 @@ async fn plan(
         .map(|id| InstanceId::parse(id, None).ok_or_else(invalid_cursor));
     let slot =
         selection.from_stage.as_deref().map(|stage| find_slot(&documents, stage)).transpose()?;
-    if action == FailedAction::Retry && documents.progress.counts.queued >= QUEUED_MAX {
-        return Err(PipelineError::conflict(format!(
-            "{QUEUED_MAX} retried instances wait for room: try again when they run, or raise maxRunning"
-        )));
+    let mut plan = InstancePlan::new(documents);
+    if action == FailedAction::Retry {
+        plan.check_queue()?;
     }
     let filter = InstanceFilter { only, from: cursor.transpose()?, slot: None };
-    let mut scan = Box::pin(InstanceScan::of(access, &documents, FAILED_PARTITION, filter)).await?;
+    let mut scan =
+        Box::pin(InstanceScan::of(access, &plan.documents, FAILED_PARTITION, filter)).await?;
     if let Some(key) = only.filter(|_| scan.found.is_empty()) {
         let message =
             format!("no failed instance has the id {key}: see `ottla pipeline instances`");
         return Err(PipelineError::not_found(message));
     }
-    let next = scan.truncate(HANDLED_INSTANCES_MAX).map(|key| key.to_string());
-    let handled = FailedHandled { instances: 0, skipped: 0, next };
-    let mut plan = FailedPlan { documents, writes: RoundWrites::default(), handled };
+    plan.handled.next = scan.truncate(HANDLED_INSTANCES_MAX).map(|key| key.to_string());
     let now = access.service.now().0;
     for (key, value) in scan.found {
         match plan.add(key, stored::decode(&value, "instance")?, action, slot, now) {
@@ -154,7 +92,7 @@ async fn plan(
     Ok(plan)
 }
 
-impl FailedPlan {
+impl InstancePlan {
     fn add(
         &mut self,
         key: InstanceId,

@@ -11,8 +11,8 @@ use ottla_service::{Caller, ClientTopic};
 use super::Pipelines;
 use crate::error::{PipelineError, PipelineResult};
 use crate::limits::{
-    HISTORY_SEARCH_OFFSETS_MAX, HISTORY_WINDOW_OFFSETS, PAGE_INSTANCES, PAGE_INSTANCES_MAX,
-    SCAN_BYTES_MAX, SCAN_INSTANCES_MAX,
+    EVENTS_MAX, HISTORY_SEARCH_OFFSETS_MAX, HISTORY_WINDOW_OFFSETS, PAGE_INSTANCES,
+    PAGE_INSTANCES_MAX, SCAN_BYTES_MAX, SCAN_INSTANCES_MAX,
 };
 use crate::log::{LogReader, PipelineAccess};
 use crate::messages::LogRecord;
@@ -21,8 +21,8 @@ use crate::reports::{
     PipelineInstanceQuery, PipelineInstanceState as State,
 };
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, InstanceRecord, PipelineDocuments, RUNNING_PARTITION,
-    StagePhase,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, LateResult, PipelineDocuments,
+    RUNNING_PARTITION, StagePhase, StageRun,
 };
 
 /// The sections of a list, with the beginnings of their cursors.
@@ -64,6 +64,18 @@ impl InstanceScan {
             .scan(&topic, partition, offsets, &mut |record| scan.add(&record, filter))
             .await?;
         Ok(scan)
+    }
+
+    /// The record of one running or failed instance.
+    pub async fn find(
+        access: PipelineAccess<'_>,
+        documents: &PipelineDocuments,
+        partition: i32,
+        key: InstanceId,
+    ) -> PipelineResult<Option<InstanceRecord>> {
+        let filter = InstanceFilter { only: Some(key), ..InstanceFilter::default() };
+        let scan = Box::pin(Self::of(access, documents, partition, filter)).await?;
+        scan.found.get(&key).map(|value| stored::decode(value, "instance")).transpose()
     }
 
     fn add(&mut self, record: &LogRecord, filter: InstanceFilter) {
@@ -172,7 +184,7 @@ impl Pipelines {
             for (key, value) in found {
                 instances.push(PipelineInstance {
                     history: Vec::new(),
-                    ..described(&documents, key, &value, state)?
+                    ..described(&documents, key, stored::decode(&value, "instance")?, state)
                 });
             }
             if let Some(next) = next {
@@ -204,15 +216,13 @@ impl Pipelines {
         }
         // In the order in which an instance moves.
         for state in [State::Running, State::Failed] {
-            let filter = InstanceFilter { only: Some(key), ..InstanceFilter::default() };
-            let scan =
-                Box::pin(InstanceScan::of(access, &documents, partition_of(state), filter)).await?;
-            if let Some(value) = scan.found.get(&key) {
-                return described(&documents, key, value, state);
+            let found = InstanceScan::find(access, &documents, partition_of(state), key).await?;
+            if let Some(record) = found {
+                return Ok(described(&documents, key, record, state));
             }
         }
         match Box::pin(find_completed(access, key)).await? {
-            Some(value) => described(&documents, key, &value, State::Completed),
+            Some(record) => Ok(described(&documents, key, record, State::Completed)),
             None => Err(PipelineError::not_found(format!(
                 "no instance has the id {key}: its record was filtered, it was discarded, or it has completed too long ago"
             ))),
@@ -239,9 +249,12 @@ async fn completed_page(
     let mut end = before.map_or(offsets.end, |before| before.min(offsets.end));
     let mut reader = LogReader::new(access);
     let mut found = Vec::new();
+    // Each transaction also has a marker.
+    let mut width = 2 * (count as i64 + 1);
     while end > offsets.start {
-        // Each transaction also has a marker.
-        let start = offsets.start.max(end - 2 * (count as i64 + 1));
+        let start = offsets.start.max(end - width);
+        // The notes about late results have left room on the page.
+        width = (2 * width).min(HISTORY_WINDOW_OFFSETS);
         let mut window = Vec::new();
         reader.scan(&topic, 0, start..end, &mut |record| window.push(record)).await?;
         for record in window.into_iter().rev() {
@@ -255,37 +268,53 @@ async fn completed_page(
     Ok((found, None))
 }
 
-/// Searches the history from its end.
-async fn find_completed(
+/// Searches the history from its end. The record also gets the events of the results that have come after its completion.
+pub(super) async fn find_completed(
     access: PipelineAccess<'_>,
     key: InstanceId,
-) -> PipelineResult<Option<Bytes>> {
+) -> PipelineResult<Option<InstanceRecord>> {
     let (topic, offsets) = history(access).await?;
     let first = offsets.start.max(offsets.end - HISTORY_SEARCH_OFFSETS_MAX);
-    let wanted = Some(key.encode());
+    let wanted = key.encode();
     let mut reader = LogReader::new(access);
     let mut end = offsets.end;
     let mut found = None;
+    let mut notes = BTreeMap::new();
     while found.is_none() && end > first {
         let start = first.max(end - HISTORY_WINDOW_OFFSETS);
         let mut visit = |record: LogRecord| {
-            if record.key == wanted {
-                found = record.value;
+            let Some((key, value)) = record.key.zip(record.value) else { return };
+            if key == wanted {
+                found = Some((record.offset, value));
+            } else if key.starts_with(&wanted)
+                && notes.len() < EVENTS_MAX
+                && let Some((_, Some(slot))) = stored::payload_owner(&key)
+                && let Ok(late) = stored::decode::<LateResult>(&value, "late result")
+            {
+                notes.insert(record.offset, (slot, late));
             }
         };
         reader.scan(&topic, 0, start..end, &mut visit).await?;
         end = start;
     }
-    Ok(found)
+    let Some((offset, value)) = found else { return Ok(None) };
+    let mut record: InstanceRecord = stored::decode(&value, "instance")?;
+    for (slot, late) in notes.split_off(&offset).into_values() {
+        // A stage that has had only one task can only have got its result again.
+        let is_retried = |stage: &StageRun| stage.slot == slot && stage.attempt > 1;
+        if record.run > 1 || record.stages.iter().any(is_retried) {
+            record.note_late(slot, late);
+        }
+    }
+    Ok(Some(record))
 }
 
 fn described(
     documents: &PipelineDocuments,
     key: InstanceId,
-    value: &[u8],
+    record: InstanceRecord,
     state: State,
-) -> PipelineResult<PipelineInstance> {
-    let record: InstanceRecord = stored::decode(value, "instance")?;
+) -> PipelineInstance {
     // An update during this request may have added the stage.
     let name_of = |slot: usize| {
         documents.progress.stages.get(slot).map_or_else(String::new, |stage| stage.name.clone())
@@ -294,7 +323,9 @@ fn described(
         name: name_of(stage.slot),
         state: match stage.phase {
             StagePhase::Pending => InstanceStageState::Pending,
-            StagePhase::Ready | StagePhase::Issued(_) => InstanceStageState::Running,
+            StagePhase::Ready | StagePhase::Issued(_) | StagePhase::Timed(_) => {
+                InstanceStageState::Running
+            }
             StagePhase::Backoff(_) => InstanceStageState::Retrying,
             StagePhase::Completed(_) => InstanceStageState::Completed,
             StagePhase::Failed => InstanceStageState::Failed,
@@ -310,7 +341,7 @@ fn described(
         detail: event.detail,
     });
     let history: Vec<InstanceEvent> = history.collect();
-    Ok(PipelineInstance {
+    PipelineInstance {
         id: key.to_string(),
         partition: key.partition,
         offset: key.offset,
@@ -321,7 +352,7 @@ fn described(
         updated: history.last().map_or(record.started, |event| event.time),
         stages: stages.collect(),
         history,
-    })
+    }
 }
 
 #[cfg(test)]

@@ -8,12 +8,15 @@
 //! | this one | pause, resume and delete |
 //! | `apply`, `topics` | create and update; the pipeline's own topics and groups |
 //! | `status` | list and describe |
-//! | `failed` | retry and discard |
+//! | `failed`, `overrule` | retry and discard; fail and rerun |
+//! | `change` | the transaction of those four |
 //! | `instances` | lists and histories of instances |
 
 mod apply;
+mod change;
 mod failed;
 mod instances;
+mod overrule;
 mod status;
 mod topics;
 

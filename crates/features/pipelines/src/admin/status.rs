@@ -102,12 +102,13 @@ fn status_of(documents: &PipelineDocuments, job: Option<&JobStatus>) -> Pipeline
 
 fn stage_status(stage: &StageProgress, health: Option<&StageHealth>) -> StageStatus {
     let workers = health.map_or(0, |health| health.workers);
+    let withheld = health.map_or(0, |health| health.withheld);
     let health = health.filter(|_| stage.issued > 0);
     let working = health.map_or(0, |health| health.working.min(stage.issued));
     StageStatus {
         name: stage.name.clone(),
         is_removed: false,
-        waiting: stage.issued - working,
+        waiting: (stage.issued - working).saturating_add(withheld),
         working,
         retrying: stage.retrying,
         failed: stage.failed,

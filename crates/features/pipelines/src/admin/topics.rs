@@ -1,14 +1,15 @@
 //! The topics and the groups that belong to a pipeline.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_control_api::topic_configs::HOLD_MAX;
 use ottla_format::owned::PipelineNames;
 use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
-use ottla_service::records::{CommittedOffset, is_transient};
+use ottla_service::records::is_transient;
 use ottla_service::{
-    CommitAuthor, ConfigEdit, ConfigResource, EditKind, NewPartitions, NewTopic, OtherConfigs,
-    PartitionsOf, ResourceKind, ServiceErrorKind, TopicChangeOptions, TopicDeletion, TopicKey,
+    ConfigEdit, ConfigResource, EditKind, NewPartitions, NewTopic, OtherConfigs, ResourceKind,
+    ServiceErrorKind, TopicChangeOptions, TopicDeletion, TopicKey,
 };
 use tokio::time::Instant;
 
@@ -203,36 +204,26 @@ async fn configure_queues(
     Ok(())
 }
 
-/// Commits the offset 0 in the partitions that have no tasks yet, because consumers begin at the end by default.
+/// Commits the offset 0 in the partitions that have no tasks yet. At a broker of 0.4.0, consumers otherwise begin at the end.
 async fn start_consumers(access: PipelineAccess<'_>, stage: &str) -> PipelineResult<()> {
-    let topic = access.names.task_topic(stage);
-    let group = access.names.consumer_group(stage);
-    let (_, bounds) = access.bounds(&topic).await?;
+    let (_, bounds) = access.bounds(&access.names.task_topic(stage)).await?;
     let empty = (0..).zip(bounds).filter(|(_, bounds)| bounds.high_watermark == Offset::ZERO);
-    let first = CommittedOffset { offset: Offset::ZERO, leader_epoch: -1, metadata: "".into() };
-    let offsets = PartitionsOf::new(topic, empty.map(|(partition, _)| (partition, first.clone())));
-    let author = CommitAuthor {
-        member_id: "".into(),
-        instance_id: None,
-        generation: -1,
-        supports_group_id_not_found: true,
-        transaction: None,
-    };
+    let offsets: BTreeMap<i32, i64> = empty.map(|(partition, _)| (partition, 0)).collect();
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    while !offsets.partitions.is_empty() {
-        let groups = access.service.groups(access.caller);
-        let results = groups
-            .commit_offsets(group.as_str().into(), author.clone(), vec![offsets.clone()])
-            .await;
-        let mut results = results.into_iter().flat_map(|topic| topic.partitions);
-        match results.find_map(|(_, result)| result.err()) {
-            Some(kind) if is_transient(kind) && Instant::now() < deadline => {}
-            // The group has members. A task that they skip is repeated after its time-out.
-            None => break,
-            Some(kind @ ServiceErrorKind::Group(_)) if !is_transient(kind) => break,
-            Some(kind) => {
-                return Err(PipelineError::during(&format!("set the offsets of {group}"), kind));
+    while !offsets.is_empty() {
+        let Err(error) = access.commit_task_offsets(stage, offsets.clone(), None).await else {
+            break;
+        };
+        match error.kind {
+            PipelineErrorKind::Service(kind) if is_transient(kind) && Instant::now() < deadline => {
             }
+            // The group has members.
+            PipelineErrorKind::Service(kind @ ServiceErrorKind::Group(_))
+                if !is_transient(kind) =>
+            {
+                break;
+            }
+            _ => return Err(error),
         }
         ottla_env::delay(READ_PAUSE).await;
     }

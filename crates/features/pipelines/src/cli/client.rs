@@ -10,8 +10,8 @@ use ottla_operations::progress;
 use serde::Serialize;
 
 use crate::api::{
-    self, InstanceDiscard, InstanceRetry, InstanceSearch, NamedInstance, NamedPipeline,
-    PipelineDeclaration,
+    self, InstanceDiscard, InstanceFailure, InstanceRetry, InstanceSearch, NamedInstance,
+    NamedPipeline, PipelineDeclaration,
 };
 use crate::{
     AppliedPipeline, FailedHandled, PipelineDefinition, PipelineInstance, PipelineInstancePage,
@@ -134,6 +134,22 @@ impl PipelineClient {
             cursor,
         };
         self.handle_failed(api::DISCARD_INSTANCES, body).await
+    }
+
+    /// Fails a running instance.
+    pub async fn fail(&self, name: &str, id: &str, reason: Option<&str>) -> Result<(), Failure> {
+        let body = InstanceFailure {
+            pipeline: name.to_owned(),
+            instance: id.to_owned(),
+            reason: reason.map(str::to_owned),
+        };
+        self.0.perform(api::FAIL_INSTANCE, &body).await
+    }
+
+    /// Runs a completed instance again.
+    pub async fn rerun(&self, name: &str, id: &str) -> Result<(), Failure> {
+        let named = NamedInstance { pipeline: name.to_owned(), instance: id.to_owned() };
+        self.0.perform(api::RERUN_INSTANCE, &named).await
     }
 
     /// Repeats a request until its cursor ends, and returns the sum.

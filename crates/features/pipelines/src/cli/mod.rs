@@ -70,6 +70,8 @@ const EXAMPLES: &[Examples] = &[
         "ottla pipeline discard",
         &["ottla pipeline discard billing --dry-run", "ottla pipeline discard billing --yes"],
     ),
+    ("ottla pipeline fail", &["ottla pipeline fail billing 0-2 --reason 'the order is cancelled'"]),
+    ("ottla pipeline rerun", &["ottla pipeline rerun billing 0-3"]),
     ("ottla pipeline pause", &["ottla pipeline pause billing"]),
     ("ottla pipeline resume", &["ottla pipeline resume billing"]),
     (
@@ -106,6 +108,20 @@ pub enum PipelineCommand {
         #[command(flatten)]
         consent: ConsentArgs,
     },
+    /// Fail a running instance. It can be retried or discarded afterwards.
+    ///
+    /// A worker may still do a task that is already written, but its result does not count.
+    Fail {
+        #[command(flatten)]
+        instance: OneInstanceArgs,
+        /// A text for the history of the instance.
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+    },
+    /// Run a completed instance again. All its stages publish their outputs again.
+    ///
+    /// It runs in the present version of the pipeline. The source must still have its record.
+    Rerun(OneInstanceArgs),
     /// Stop a pipeline. Source records and results wait in their topics.
     Pause(PipelineArgs),
     /// Continue a paused pipeline.
@@ -156,6 +172,15 @@ pub struct FailedArgs {
     instance: Option<String>,
 }
 
+/// The one instance of a command.
+#[derive(Debug, Args)]
+pub struct OneInstanceArgs {
+    #[command(flatten)]
+    pipeline: PipelineArgs,
+    /// Id of the instance, or PARTITION-OFFSET of its source record.
+    instance: String,
+}
+
 /// The flags of a command that destroys something.
 #[derive(Debug, Args)]
 pub struct ConsentArgs {
@@ -188,6 +213,8 @@ fn run_pipeline(command: &PipelineCommand) -> Result<(), Failure> {
             block_on(retry(failed, from_stage.as_deref()))
         }
         PipelineCommand::Discard { failed, consent } => block_on(discard(failed, consent)),
+        PipelineCommand::Fail { instance, reason } => block_on(fail(instance, reason.as_deref())),
+        PipelineCommand::Rerun(args) => block_on(rerun(args)),
         PipelineCommand::Pause(args) => block_on(set_paused(args, true)),
         PipelineCommand::Resume(args) => block_on(set_paused(args, false)),
         PipelineCommand::Delete { pipeline, consent } => block_on(delete(pipeline, consent)),
@@ -270,6 +297,20 @@ async fn discard(args: &FailedArgs, consent: &ConsentArgs) -> Result<(), Failure
     }
     let handled = with_progress(client.discard(name, args.instance.as_deref())).await?;
     report_of("discard", name, handled.instances, "discarded").print(node.output)
+}
+
+async fn fail(args: &OneInstanceArgs, reason: Option<&str>) -> Result<(), Failure> {
+    let PipelineArgs { name, node } = &args.pipeline;
+    args.pipeline.client(true).await?.fail(name, &args.instance, reason).await?;
+    let message = format!("instance {} has failed", args.instance);
+    ChangeReport::done("fail", name).saying(message).print(node.output)
+}
+
+async fn rerun(args: &OneInstanceArgs) -> Result<(), Failure> {
+    let PipelineArgs { name, node } = &args.pipeline;
+    args.pipeline.client(true).await?.rerun(name, &args.instance).await?;
+    let message = format!("instance {} runs again", args.instance);
+    ChangeReport::done("rerun", name).saying(message).print(node.output)
 }
 
 fn report_of(action: &'static str, name: &str, instances: u64, participle: &str) -> ChangeReport {

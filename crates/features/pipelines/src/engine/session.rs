@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
+use ottla_format::feature_level::PIPELINE_CLOCKS_FROM;
 use ottla_jobs::JobMemoryAccount;
 use ottla_service::ClientTopic;
 use ottla_service::owned::OwnedHold;
@@ -22,16 +22,19 @@ use super::round_memory::RoundMemory;
 use super::watch::EngineBoard;
 use crate::error::PipelineResult;
 use crate::judge::{
-    JudgeTime, MissingPayload, PipelineJudge, RecoveredInstances, ResultPlace, TargetPartition,
+    FailedScan, JudgeTime, MissingState, PipelineJudge, RecoveredInstances, ResultPlace,
+    SkippedTasks, TargetPartition,
 };
 use crate::limits::{
-    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, NEW_INSTANCE_BYTES,
-    REJECTED_RESULTS_MAX, ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
+    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, LATE_INSTANCES_MAX,
+    NEW_INSTANCE_BYTES, PAYLOAD_CACHE_BYTES, PAYLOAD_CACHE_BYTES_MAX, REJECTED_RESULTS_MAX,
+    ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
 };
 use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
+use crate::messages::{TaskToken, WorkerResult};
 use crate::stored::{
-    self, PAYLOAD_PARTITION, PROGRESS_KEY, PipelineDocuments, PipelineProgress, RUNNING_PARTITION,
-    version_key,
+    self, FAILED_PARTITION, InstanceId, PAYLOAD_PARTITION, PROGRESS_KEY, PipelineDocuments,
+    PipelineProgress, RUNNING_PARTITION, version_key,
 };
 
 pub(super) struct EngineSession<'a> {
@@ -166,6 +169,7 @@ impl<'a> EngineSession<'a> {
     fn set_time(&mut self) {
         let steady = self.began.elapsed().as_millis() as i64;
         self.judge.now = JudgeTime { wall: self.access.service.now().0, steady };
+        self.judge.stores_clocks = self.access.service.feature_level() >= PIPELINE_CLOCKS_FROM;
     }
 
     /// Drops what the budget does not allow between two rounds, and states the rest.
@@ -173,7 +177,9 @@ impl<'a> EngineSession<'a> {
         let instance_bytes = self.instance_bytes();
         let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
         let input_bytes = self.inputs.trim(spare);
-        self.judge.payloads.trim(spare - input_bytes);
+        let left = spare - input_bytes;
+        let share = (left / 2).clamp(PAYLOAD_CACHE_BYTES, PAYLOAD_CACHE_BYTES_MAX);
+        self.judge.payloads.trim(share.min(left));
         let record_bytes = input_bytes + self.judge.payloads.bytes();
         self.memory.keep(instance_bytes + record_bytes);
         KeptMemory { is_short: spare < NEW_INSTANCE_BYTES, record_bytes }
@@ -224,10 +230,13 @@ impl<'a> EngineSession<'a> {
                     }
                 }
                 Err(_) if decisions > 0 && (reads >= ROUND_READS_MAX || !round.can_read()) => break,
-                Err(MissingPayload(offset)) => {
+                Err(missing) => {
                     reads += 1;
                     round.settle(self.judge.round_bytes());
-                    self.load_payloads(offset).await?;
+                    match missing {
+                        MissingState::Payload(offset) => self.load_payloads(offset).await?,
+                        MissingState::Failed(key) => Box::pin(self.load_failed(key)).await?,
+                    }
                     round.add_read(self.payloads.take_memory());
                 }
             }
@@ -239,8 +248,8 @@ impl<'a> EngineSession<'a> {
     }
 
     /// Running instances come before new ones. Returns whether there was anything to decide.
-    fn decide_one(&mut self, is_memory_short: bool) -> Result<bool, MissingPayload> {
-        if self.judge.issue_next()? {
+    fn decide_one(&mut self, is_memory_short: bool) -> Result<bool, MissingState> {
+        if self.judge.issue_next() {
             return Ok(true);
         }
         if let Some(input) = self.inputs.results.iter_mut().find(|input| !input.records.is_empty())
@@ -258,7 +267,10 @@ impl<'a> EngineSession<'a> {
             return Ok(true);
         }
         self.inputs.note_heard();
-        if self.judge.fire_timer(self.inputs.heard_until) {
+        if self.judge.fire_timer(self.inputs.heard_until)
+            || self.judge.store_next_clock()
+            || self.judge.issue_deferred()?
+        {
             return Ok(true);
         }
         if !self.judge.has_room(is_memory_short) {
@@ -278,20 +290,35 @@ impl<'a> EngineSession<'a> {
     /// Reads a payload and its successors, which the next decisions usually need.
     async fn load_payloads(&mut self, offset: i64) -> PipelineResult<()> {
         let fetched = self.payloads.read(&self.state_topic, PAYLOAD_PARTITION, offset).await?;
-        for record in fetched.records {
-            if let Some(value) = record.value {
-                // A slice would keep its whole batch in memory.
-                self.judge.payloads.insert(record.offset, Some(Bytes::copy_from_slice(&value)));
-            }
-        }
-        // Without an effect if it was among them.
-        self.judge.payloads.insert(offset, None);
+        self.judge.add_payloads(offset, &fetched.records);
+        Ok(())
+    }
+
+    /// Looks for an instance among the failed ones, and for those that the next results name.
+    async fn load_failed(&mut self, key: InstanceId) -> PipelineResult<()> {
+        let results = self.inputs.results.iter().flat_map(|input| &input.records);
+        let named = results.filter_map(|record| {
+            TaskToken::parse(&WorkerResult::read(record).token).map(|token| token.instance)
+        });
+        let wanted = named.filter(|key| !self.judge.is_running(*key)).take(LATE_INSTANCES_MAX);
+        let failed = self.judge.documents.progress.counts.failed;
+        let mut scan = FailedScan::new(failed, wanted.chain([key]));
+        let (_, bounds) = self.access.state(&self.judge.documents).await?;
+        let offsets = bounds[FAILED_PARTITION as usize].log_start.0..self.judge.failed_end();
+        let progress = &self.lasting.progress;
+        let mut add = |record: crate::messages::LogRecord| {
+            progress.note();
+            scan.add(&record);
+        };
+        self.payloads.scan(&self.state_topic, FAILED_PARTITION, offsets, &mut add).await?;
+        self.judge.add_failed(scan);
         Ok(())
     }
 
     async fn commit(&mut self) -> Result<(), RoundFailure> {
         let floor = self.judge.documents.progress.floor;
         let writes = self.judge.end_round();
+        let skips = self.judge.take_skips();
         let documents = &mut self.judge.documents;
         if writes.records.is_empty() {
             // Without instances it would move behind the marker of the last commit, which is worth no further one.
@@ -309,6 +336,7 @@ impl<'a> EngineSession<'a> {
                 .filter(|holds| self.holds.as_ref().is_none_or(|(held, _)| held != holds));
         }
         if writes.records.is_empty()
+            && skips.is_empty()
             && change.holds.is_none()
             && documents.progress == self.committed
         {
@@ -317,6 +345,10 @@ impl<'a> EngineSession<'a> {
         let holds = change.holds.clone();
         let change = change.put(PROGRESS_KEY, stored::encode(&documents.progress));
         let ends = self.writer.write(&self.judge.targets.topics, &writes).await?;
+        for SkippedTasks { slot, offsets } in skips {
+            let stage = &self.judge.documents.progress.stages[slot].name;
+            Box::pin(self.writer.skip_tasks(stage, offsets)).await;
+        }
         self.writer.commit(change).await?;
         self.judge.committed(ends);
         self.committed.clone_from(&self.judge.documents.progress);

@@ -79,6 +79,8 @@ struct EarlierLooks {
     saved_at: Option<Instant>,
     /// The members of each stage's groups, by slot.
     members: BTreeMap<usize, u32>,
+    /// The offsets of each stage's consumer group, by slot and partition.
+    committed: BTreeMap<usize, BTreeMap<i32, i64>>,
 }
 
 pub(super) struct EngineWatch<'a> {
@@ -163,9 +165,10 @@ impl EngineWatch<'_> {
         earlier.count += 1;
         for slot in self.layout.results.keys().copied() {
             let members = earlier.members.entry(slot).or_default();
+            let stage = &self.documents.progress.stages[slot].name;
             let sighting = match includes_idle || busy.contains(&slot) {
-                true => self.sighting(&self.documents.progress.stages[slot].name).await?,
-                false => StageSighting { members: *members, lanes: Vec::new() },
+                true => self.sighting(stage, earlier.committed.entry(slot).or_default()).await?,
+                false => StageSighting { members: *members, ..StageSighting::default() },
             };
             *members = sighting.members;
             self.board.0.lock().sightings.insert(slot, sighting);
@@ -178,18 +181,25 @@ impl EngineWatch<'_> {
         source.map_or(0, |(topic, bounds)| positions.lag(topic.id, &bounds))
     }
 
-    async fn sighting(&self, stage: &str) -> PipelineResult<StageSighting> {
+    /// `committed` has the offsets of the consumer group from the last look.
+    async fn sighting(
+        &self,
+        stage: &str,
+        committed: &mut BTreeMap<i32, i64>,
+    ) -> PipelineResult<StageSighting> {
         let PipelineAccess { service, caller, names } = self.access;
         let topic = names.task_topic(stage);
         let (_, bounds) = self.access.bounds(&topic).await?;
         let lanes = bounds.iter().map(|bounds| LaneSighting {
             log_start: bounds.log_start.0,
+            end: bounds.last_stable.0,
             ..LaneSighting::default()
         });
-        let mut sighting = StageSighting { members: 0, lanes: lanes.collect() };
+        let mut sighting = StageSighting { lanes: lanes.collect(), ..StageSighting::default() };
+        let mut present = BTreeMap::new();
         for group in [names.consumer_group(stage), names.share_group(stage)] {
             match Box::pin(service.group_overview(caller, group.as_str().into())).await {
-                Ok(overview) => add_group(&mut sighting, &topic, &overview),
+                Ok(overview) => add_group(&mut sighting, &mut present, &topic, &overview),
                 Err(error) if error.kind == ServiceErrorKind::Group(GroupError::GroupNotFound) => {}
                 Err(error) => {
                     return Err(PipelineError::during(
@@ -199,12 +209,36 @@ impl EngineWatch<'_> {
                 }
             }
         }
+        let mut expired = std::mem::replace(committed, present);
+        expired.retain(|partition, offset| {
+            let lane = sighting.lanes.get(*partition as usize);
+            !committed.contains_key(partition)
+                && lane.is_some_and(|lane| (1..=lane.end).contains(offset))
+        });
+        if !expired.is_empty() && sighting.consumers.is_empty() {
+            // Otherwise the next worker would begin with the first task that the topic still has.
+            let restored = Box::pin(self.access.commit_task_offsets(stage, expired, None)).await;
+            if let Err(error) = restored {
+                tracing::info!(pipeline = names.0, stage, %error, "expired offsets are not restored");
+            }
+        }
         Ok(sighting)
     }
 }
 
-fn add_group(sighting: &mut StageSighting, topic: &str, group: &GroupOverview) {
+/// The offsets of a consumer group also go into `committed`.
+fn add_group(
+    sighting: &mut StageSighting,
+    committed: &mut BTreeMap<i32, i64>,
+    topic: &str,
+    group: &GroupOverview,
+) {
     let is_shared = group.protocol == "share";
+    if !is_shared {
+        sighting.generation = group.generation;
+        let ids = group.members.iter().map(|member| member.member.member_id.clone());
+        sighting.consumers.extend(ids);
+    }
     for member in &group.members {
         sighting.members += 1;
         let partitions = member.assignment.get(topic).filter(|_| !is_shared);
@@ -223,6 +257,9 @@ fn add_group(sighting: &mut StageSighting, topic: &str, group: &GroupOverview) {
         // The offset 0 of the consumer group is the pipeline's own.
         if is_shared || offset.committed.0 > 0 {
             lane.passed = lane.passed.max(Some(offset.committed.0));
+        }
+        if !is_shared {
+            committed.insert(offset.partition.index.0, offset.committed.0);
         }
         let locks = group.deliveries.iter().find(|delivery| delivery.partition == offset.partition);
         if let Some(locks) = locks.filter(|locks| locks.acquired > 0) {

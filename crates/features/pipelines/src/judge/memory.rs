@@ -1,15 +1,12 @@
-//! The parts of a judge that grow with the running instances.
+//! The running instances of a judge.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{MissingPayload, RoundWrites, TargetPartition};
+use super::{RoundWrites, TargetPartition};
 use crate::limits::{INSTANCE_OVERHEAD_BYTES, RECOVERY_OFFSETS_MIN, RECOVERY_OFFSETS_PER_INSTANCE};
 use crate::stored::{self, InstanceId, InstanceRecord, RUNNING_PARTITION};
-
-/// The memory of a cached payload besides its bytes.
-const PAYLOAD_OVERHEAD_BYTES: usize = 128;
 
 /// The running and the queued instances. Between rounds they are encoded, which needs a fifth of the memory.
 #[derive(Default)]
@@ -114,83 +111,5 @@ impl RunningInstances {
     fn write(&mut self, key: InstanceId, value: Option<Bytes>, writes: &mut RoundWrites) {
         let offset = writes.push_state(RUNNING_PARTITION, key.encode(), value.clone());
         self.note_written(key, offset, value);
-    }
-}
-
-/// The payloads that were last written or read, by their offsets. Those of the present round are nowhere else.
-#[derive(Default)]
-pub(crate) struct PayloadCache {
-    /// `None`: the state topic has lost it.
-    values: BTreeMap<i64, Option<Bytes>>,
-    order: VecDeque<i64>,
-    bytes: usize,
-}
-
-impl PayloadCache {
-    pub fn insert(&mut self, offset: i64, value: Option<Bytes>) {
-        if !self.values.contains_key(&offset) {
-            self.bytes += weight(value.as_ref());
-            self.order.push_back(offset);
-            self.values.insert(offset, value);
-        }
-    }
-
-    pub(super) fn get(&self, offset: i64) -> Result<Option<&Bytes>, MissingPayload> {
-        self.values.get(&offset).map(Option::as_ref).ok_or(MissingPayload(offset))
-    }
-
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// Drops the oldest payloads beyond a bound. Only between two rounds.
-    pub fn trim(&mut self, bytes_max: usize) {
-        while self.bytes > bytes_max
-            && let Some(offset) = self.order.pop_front()
-        {
-            self.bytes -= weight(self.values.remove(&offset).flatten().as_ref());
-        }
-    }
-}
-
-fn weight(payload: Option<&Bytes>) -> usize {
-    PAYLOAD_OVERHEAD_BYTES + payload.map_or(0, Bytes::len)
-}
-
-/// One stage of one instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TaskRef {
-    pub instance: InstanceId,
-    pub slot: usize,
-}
-
-/// At most one timer for each task, in steady time.
-#[derive(Default)]
-pub(super) struct TaskTimers {
-    by_task: BTreeMap<TaskRef, i64>,
-    by_time: BTreeSet<(i64, TaskRef)>,
-}
-
-impl TaskTimers {
-    pub fn set(&mut self, task: TaskRef, due: i64) {
-        self.cancel(task);
-        self.by_task.insert(task, due);
-        self.by_time.insert((due, task));
-    }
-
-    pub fn cancel(&mut self, task: TaskRef) {
-        if let Some(due) = self.by_task.remove(&task) {
-            self.by_time.remove(&(due, task));
-        }
-    }
-
-    pub fn next_due(&self) -> Option<i64> {
-        self.by_time.first().map(|(due, _)| *due)
-    }
-
-    pub fn pop_due(&mut self, time: i64) -> Option<TaskRef> {
-        let (_, task) = self.by_time.first().copied().filter(|(due, _)| *due <= time)?;
-        self.cancel(task);
-        Some(task)
     }
 }

@@ -18,37 +18,55 @@
 //! | --- | --- |
 //! | this one | the start and the end of instances; timers |
 //! | `results`, `tasks` | the verdict on a result; the next task |
-//! | `recovery` | the state of a new judge |
-//! | `workers` | which tasks workers have |
-//! | `memory` | the running instances, payloads and timers |
+//! | `late`, `failed` | results that no stage waits for; the failed instances that they name |
+//! | `recovery`, `clocks` | the state of a new judge; the time-outs that it continues |
+//! | `workers`, `lane` | which tasks workers have; those of one partition |
+//! | `crashes` | the search for a task that crashes its workers |
+//! | `memory`, `payloads`, `timers` | the running instances, their payloads and their timers |
 //! | `writes` | the topics, and the records of a round |
 
+mod clocks;
+mod crashes;
+mod failed;
+mod lane;
+mod late;
 mod memory;
+mod payloads;
 mod recovery;
 mod results;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod workers;
 mod writes;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use self::memory::{PayloadCache, RunningInstances, TaskRef, TaskTimers};
+pub(crate) use self::crashes::SkippedTasks;
+use self::crashes::WORKER_LOST;
+use self::failed::FailedInstances;
+pub(crate) use self::failed::FailedScan;
+use self::lane::LaneTimers;
+pub(crate) use self::lane::{LaneSighting, TaskHolder};
+use self::memory::RunningInstances;
+use self::payloads::PayloadCache;
 pub(crate) use self::recovery::RecoveredInstances;
 pub(crate) use self::results::ResultPlace;
+use self::tasks::ReadyTasks;
+use self::timers::{TaskRef, TaskTimers};
+pub(crate) use self::workers::StageSighting;
 use self::workers::StageTasks;
-pub(crate) use self::workers::{LaneSighting, StageSighting, TaskHolder};
 pub(crate) use self::writes::{
     HISTORY_TARGET, RoundWrites, STATE_TARGET, TargetPartition, TargetTopic, TargetTopics,
 };
-use crate::limits::{PAYLOAD_CACHE_BYTES, RUNNING_GUARANTEED};
+use crate::limits::RUNNING_GUARANTEED;
 use crate::messages::{LogRecord, is_of_type, source_json};
 use crate::reports::{InstanceEventKind, StageHealth};
 use crate::stored::{
     self, FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
-    PipelineDocuments, PipelineVersion, StagePhase, StageRun, payload_key, shortened,
+    PipelineDocuments, PipelineVersion, StagePhase, StageRun, TaskClock, payload_key, shortened,
 };
 
 /// The present time, in milliseconds.
@@ -60,9 +78,14 @@ pub(crate) struct JudgeTime {
     pub steady: i64,
 }
 
-/// A decision needs the payload at this offset. Nothing has changed: load it, and repeat the call.
+/// A decision needs a record of the state topic. Nothing has changed: load it, and repeat the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MissingPayload(pub i64);
+pub(crate) enum MissingState {
+    /// The payload at this offset.
+    Payload(i64),
+    /// The record of this instance, if it has failed.
+    Failed(InstanceId),
+}
 
 /// The ends of attempts in one round, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,14 +104,17 @@ pub(crate) struct PipelineJudge {
     pub now: JudgeTime,
     pub payloads: PayloadCache,
     pub attempts: AttemptCounts,
+    /// Whether the feature level allows time-outs in the records of instances.
+    pub stores_clocks: bool,
     instances: RunningInstances,
+    failed: FailedInstances,
     /// By slot.
     stages: Vec<StageTasks>,
     /// The back-offs, and the time-outs of the tasks that workers have.
     timers: TaskTimers,
     /// The tasks to write.
-    ready: VecDeque<ReadyTask>,
-    /// The retried instances that wait for room.
+    ready: ReadyTasks,
+    /// The retried and the revived instances that wait for room.
     queued: VecDeque<InstanceId>,
     writes: RoundWrites,
     /// The last nonce. The first one is random.
@@ -124,12 +150,16 @@ impl PipelineJudge {
 
     /// Whether it can decide something without any input.
     pub fn has_work(&self, is_memory_short: bool) -> bool {
-        !self.ready.is_empty() || (!self.queued.is_empty() && self.has_room(is_memory_short))
+        !self.ready.is_empty()
+            || (self.stores_clocks && !self.timers.unstored.is_empty())
+            || self.stages.iter().any(StageTasks::has_skips)
+            || self.next_withheld().is_some()
+            || (!self.queued.is_empty() && self.has_room(is_memory_short))
     }
 
     /// About the bytes that it keeps.
     pub fn memory_bytes(&self) -> usize {
-        self.instances.bytes() + self.payloads.bytes()
+        self.instances.bytes() + self.failed.bytes() + self.payloads.bytes()
     }
 
     /// Starts the instance of a source record, unless the filter drops it.
@@ -148,7 +178,9 @@ impl PipelineJudge {
         let json = source_json(&version.definition, partition, source).into();
         let payload = stored::encode(&KeptSource { key: source.key.clone(), json });
         if self.targets.fits_state(payload.len()) {
-            record.source = Some(self.keep_payload(key, None, payload));
+            let offset = self.keep_payload(key, None, payload);
+            self.payloads.insert_key(offset, source.key.as_deref());
+            record.source = Some(offset);
         }
         self.settle(OpenInstance { key, record, version });
     }
@@ -156,7 +188,7 @@ impl PipelineJudge {
     /// Lets the next retried instance run. Returns whether one has waited.
     pub fn admit_queued(&mut self) -> bool {
         let Some(key) = self.queued.pop_front() else { return false };
-        let mut instance = self.open(key).expect("only its admission changes a queued instance");
+        let mut instance = self.open(key).expect("a queued instance does not end");
         instance.record.is_queued = false;
         self.documents.progress.counts.queued -= 1;
         self.documents.progress.counts.running += 1;
@@ -181,7 +213,11 @@ impl PipelineJudge {
             self.ready.push_back(ReadyTask { task, replaces: None });
         } else {
             let timeout_ms = instance.version.definition.stages[position].timeout_ms;
-            let reason = format!("a worker has had the task for {timeout_ms} ms without a result");
+            let place = stage.phase.task().expect("only a task has a time-out");
+            let reason = match self.stages[task.slot].note_timeout(place) {
+                true => format!("no result within {timeout_ms} ms: {WORKER_LOST}"),
+                false => format!("a worker has had the task for {timeout_ms} ms without a result"),
+            };
             self.attempts.timed_out += 1;
             instance.record.note(
                 position,
@@ -198,9 +234,13 @@ impl PipelineJudge {
     /// Applies a look at the task topic and the groups of a stage.
     pub fn observe(&mut self, slot: usize, sighting: &StageSighting) {
         let has_tasks = self.documents.progress.stages[slot].issued > 0;
-        let stage = &mut self.stages[slot];
-        stage.note_workers(sighting, has_tasks, self.now.wall);
-        for (offset, instance) in stage.observe(sighting, &mut self.timers, self.now.steady) {
+        self.stages[slot].note_workers(sighting, has_tasks, self.now.wall);
+        if sighting.lanes.is_empty() {
+            return;
+        }
+        self.observe_crashes(slot, sighting);
+        let (stage, mut timers) = self.stage_with_timers(slot);
+        for (offset, instance) in stage.observe(sighting, &mut timers) {
             self.ready
                 .push_back(ReadyTask { task: TaskRef { instance, slot }, replaces: Some(offset) });
         }
@@ -216,13 +256,28 @@ impl PipelineJudge {
     /// The records of the decisions since the last call.
     pub fn end_round(&mut self) -> RoundWrites {
         self.documents.progress.floor = self.instances.write_changes(&mut self.writes);
+        self.failed.end_round();
         self.writes.take()
     }
 
     /// Notes the commit of a round, with the offset behind its marker in each partition.
     pub fn committed(&mut self, ends: impl IntoIterator<Item = (TargetPartition, i64)>) {
         self.writes.ends.extend(ends);
-        self.payloads.trim(if self.instances.is_empty() { 0 } else { PAYLOAD_CACHE_BYTES });
+        if self.instances.is_empty() {
+            self.payloads.trim(0);
+        }
+    }
+
+    /// The offset behind the committed records of the failed partition.
+    pub fn failed_end(&self) -> i64 {
+        self.writes.ends.get(&TargetPartition::of_state(FAILED_PARTITION)).copied().unwrap_or(0)
+    }
+
+    fn stage_with_timers(&mut self, slot: usize) -> (&mut StageTasks, LaneTimers<'_>) {
+        (
+            &mut self.stages[slot],
+            LaneTimers { slot, timers: &mut self.timers, now: self.now.steady },
+        )
     }
 
     fn open(&self, key: InstanceId) -> Option<OpenInstance> {
@@ -246,7 +301,7 @@ impl PipelineJudge {
     ) -> i64 {
         let key = payload_key(instance, slot);
         let offset = self.writes.push_state(PAYLOAD_PARTITION, key, Some(payload.clone()));
-        self.payloads.insert(offset, Some(payload));
+        self.payloads.insert_written(offset, payload);
         offset
     }
 
@@ -254,9 +309,9 @@ impl PipelineJudge {
     fn withdraw(&mut self, instance: InstanceId, stage: &StageRun) {
         let counts = &mut self.documents.progress.stages[stage.slot];
         match stage.phase {
-            StagePhase::Issued(place) => {
+            StagePhase::Issued(place) | StagePhase::Timed(TaskClock { place, .. }) => {
                 counts.issued -= 1;
-                self.stages[stage.slot].remove(place);
+                self.stages[stage.slot].abandon(place);
             }
             StagePhase::Backoff(_) => counts.retrying -= 1,
             _ => return,
@@ -293,6 +348,9 @@ impl PipelineJudge {
     /// Ends a decision: stages whose conditions are met become ready, and an instance without an active stage ends.
     fn settle(&mut self, instance: OpenInstance) {
         let OpenInstance { key, mut record, version } = instance;
+        if record.is_queued {
+            return self.instances.put(key, record);
+        }
         for (position, edges) in version.graph.stages.iter().enumerate() {
             let is_met =
                 edges.predecessors.iter().all(|before| record.stages[*before].is_completed());
@@ -310,18 +368,19 @@ impl PipelineJudge {
             return self.instances.put(key, record);
         }
         self.instances.remove(key);
-        // No token of it is valid any more, and these bytes would stay for long.
-        record.stages.iter_mut().for_each(|stage| stage.nonce = 0);
         let progress = &mut self.documents.progress;
         progress.counts.running -= 1;
         if record.stages.iter().all(StageRun::is_completed) {
             progress.counts.completed += 1;
             progress.release_version(record.version);
+            // No token of it is valid any more, and these bytes would stay for long.
+            record.stages.iter_mut().for_each(|stage| stage.nonce = 0);
+            record.payloads().for_each(|offset| self.payloads.remove(offset));
             self.writes.push_history(key, &record);
             self.writes.remove_payloads(key, &version);
         } else {
             progress.counts.failed += 1;
-            self.writes.push_state(FAILED_PARTITION, key.encode(), Some(stored::encode(&record)));
+            self.write_failed(key, Some(&record));
         }
     }
 }

@@ -1,19 +1,23 @@
 //! The state of a new judge, from the records of the running partition.
 //!
-//! Back-offs continue. Time-outs begin anew, so the time without an engine costs no attempt.
+//! Back-offs continue, and so do the time-outs that `clocks` has stored.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::memory::{PayloadCache, RunningInstances, TaskRef, TaskTimers};
+use super::failed::FailedInstances;
+use super::memory::RunningInstances;
+use super::payloads::PayloadCache;
+use super::tasks::ReadyTasks;
+use super::timers::{TaskRef, TaskTimers};
 use super::workers::StageTasks;
 use super::{
     AttemptCounts, JudgeTime, PipelineJudge, ReadyTask, RoundWrites, TargetPartition, TargetTopics,
 };
 use crate::error::{PipelineError, PipelineResult};
 use crate::messages::LogRecord;
-use crate::stored::{self, InstanceId, InstanceRecord, PipelineDocuments, StagePhase};
+use crate::stored::{self, InstanceId, InstanceRecord, PipelineDocuments, StagePhase, TaskClock};
 
 /// The last record of each instance so far.
 #[derive(Default)]
@@ -48,7 +52,7 @@ impl PipelineJudge {
             stage.issued = 0;
             stage.retrying = 0;
             let topic = targets.tasks.get(&slot).map(|target| &targets.topics[*target]);
-            let tasks = topic.map(|topic| StageTasks::new(slot, topic.tag(), topic.partitions));
+            let tasks = topic.map(|topic| StageTasks::new(topic.tag(), topic.partitions));
             stages.push(tasks.unwrap_or_default());
         }
         Self {
@@ -57,10 +61,12 @@ impl PipelineJudge {
             now: JudgeTime::default(),
             payloads: PayloadCache::default(),
             attempts: AttemptCounts::default(),
+            stores_clocks: false,
             instances: RunningInstances::default(),
+            failed: FailedInstances::default(),
             stages,
             timers: TaskTimers::default(),
-            ready: VecDeque::new(),
+            ready: ReadyTasks::default(),
             queued: VecDeque::new(),
             writes: RoundWrites::after(ends),
             nonce,
@@ -86,7 +92,7 @@ impl PipelineJudge {
     ) -> PipelineResult<()> {
         let version =
             self.documents.versions.get(&record.version).filter(|version| record.fits(version));
-        let Some(version) = version else {
+        let Some(version) = version.cloned() else {
             let message = format!("the stored instance {instance} does not fit its version");
             return Err(PipelineError::conflict(message));
         };
@@ -99,15 +105,12 @@ impl PipelineJudge {
         progress.counts.running += 1;
         for (stage, declared) in record.stages.iter().zip(&version.definition.stages) {
             let task = TaskRef { instance, slot: stage.slot };
+            let progress = &mut self.documents.progress;
             match stage.phase {
                 StagePhase::Ready => self.ready.push_back(ReadyTask { task, replaces: None }),
-                StagePhase::Issued(place) => {
+                StagePhase::Issued(place) | StagePhase::Timed(TaskClock { place, .. }) => {
                     progress.stages[stage.slot].issued += 1;
-                    if place.is_started {
-                        self.timers.set(task, self.now.steady + declared.timeout_ms.cast_signed());
-                    } else if !self.stages[stage.slot].add(place, instance, declared.timeout_ms) {
-                        self.ready.push_back(ReadyTask { task, replaces: Some(place.offset) });
-                    }
+                    self.recover_task(task, stage, place, declared.timeout_ms);
                 }
                 StagePhase::Backoff(until) => {
                     progress.stages[stage.slot].retrying += 1;

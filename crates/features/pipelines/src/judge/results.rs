@@ -3,7 +3,7 @@
 //! | The record | Verdict |
 //! | --- | --- |
 //! | names no task, or one of another stage | refused, without an effect on any instance |
-//! | names a run that has ended, or has never been committed | ignored |
+//! | names a stage or a run that has ended, or has never been committed | see `late` |
 //! | has the declared outputs | counts, whichever attempt it answers |
 //! | answers an earlier attempt otherwise | ignored |
 //! | has an error, or is refused | ends the attempt |
@@ -12,10 +12,11 @@ use bytes::Bytes;
 use ottla_model::printable;
 use ottla_service::records::{NewRecord, Partitioner};
 
-use super::memory::TaskRef;
+use super::lane::LaneTask;
 use super::tasks::PayloadObstacle;
+use super::timers::TaskRef;
 use super::writes::record_bytes;
-use super::{MissingPayload, OpenInstance, PipelineJudge, TargetPartition};
+use super::{MissingState, OpenInstance, PipelineJudge, TargetPartition};
 use crate::messages::{LogRecord, ReportedOutput, TaskToken, WorkerReport, WorkerResult};
 use crate::reports::{InstanceEventKind, PipelineNotice};
 use crate::stored::{self, KeptOutput, StagePhase, TaskPlace, shortened};
@@ -32,14 +33,14 @@ pub(crate) struct ResultPlace {
 }
 
 /// The outputs of a result, which their topics accept as far as that is known.
-struct CheckedOutputs {
+pub(super) struct CheckedOutputs {
     published: Vec<(TargetPartition, NewRecord)>,
     /// The payload, if another stage needs one.
     kept: Option<Bytes>,
 }
 
 /// The effect of a result on an active stage.
-enum ResultVerdict {
+pub(super) enum ResultVerdict {
     Completes(CheckedOutputs),
     Started,
     Error { reason: String, may_retry: bool },
@@ -53,7 +54,7 @@ impl PipelineJudge {
         place: ResultPlace,
         record: &LogRecord,
         rejection: Option<&str>,
-    ) -> Result<(), MissingPayload> {
+    ) -> Result<(), MissingState> {
         let slot = place.slot;
         self.stages[slot].note_record();
         let result = WorkerResult::read(record);
@@ -76,23 +77,26 @@ impl PipelineJudge {
             },
         );
         let Some((instance, position)) = opened else {
-            self.ignore(slot);
+            self.judge_late(place, token, &result, rejection)?;
+            let (stage, mut timers) = self.stage_with_timers(slot);
+            stage.note_repeat(token.instance, token.attempt, !result.is_start(), &mut timers);
             return Ok(());
         };
-        let verdict = match rejection {
-            Some(reason) => ResultVerdict::Refused(reason.to_owned()),
-            None => self.verdict(&instance, position, &result)?,
-        };
+        let verdict = self.verdict(&instance, position, &result, rejection)?;
         self.apply_verdict(instance, position, place, token.attempt, verdict);
         Ok(())
     }
 
-    fn verdict(
+    pub(super) fn verdict(
         &self,
         instance: &OpenInstance,
         position: usize,
         result: &WorkerResult<'_>,
-    ) -> Result<ResultVerdict, MissingPayload> {
+        rejection: Option<&str>,
+    ) -> Result<ResultVerdict, MissingState> {
+        if let Some(reason) = rejection {
+            return Ok(ResultVerdict::Refused(reason.to_owned()));
+        }
         Ok(match result.report(&instance.version.definition.stages[position].outputs) {
             Err(reason) => ResultVerdict::Refused(reason),
             Ok(WorkerReport::Started) => ResultVerdict::Started,
@@ -118,27 +122,25 @@ impl PipelineJudge {
         verdict: ResultVerdict,
     ) {
         let stage = &instance.record.stages[position];
-        let task = match stage.phase {
-            StagePhase::Issued(task) if stage.attempt == attempt => Some(task),
-            _ => None,
-        };
-        if let Some(task) = task {
-            self.stages[place.slot].note_answer(task, &mut self.timers);
+        let task = stage.phase.task().filter(|_| stage.attempt == attempt);
+        let is_final = !matches!(verdict, ResultVerdict::Started);
+        let (tasks, mut timers) = self.stage_with_timers(place.slot);
+        match task {
+            Some(task) if is_final => tasks.note_answer(task, &mut timers),
+            Some(task) => {
+                let timed = TaskRef { instance: instance.key, slot: place.slot };
+                let timeout_ms = instance.version.definition.stages[position].timeout_ms;
+                tasks.note_start(task, LaneTask::new(timed, stage, timeout_ms), &mut timers);
+            }
+            None => tasks.note_repeat(instance.key, attempt, is_final, &mut timers),
         }
         let now = self.now.wall;
         match (verdict, task) {
             (ResultVerdict::Completes(outputs), _) => {
                 self.complete(&mut instance, position, place, outputs)
             }
+            (ResultVerdict::Started, Some(task)) if task.is_started => return,
             (ResultVerdict::Started, Some(task)) => {
-                let timeout_ms =
-                    instance.version.definition.stages[position].timeout_ms.cast_signed();
-                self.stages[place.slot].remove(task);
-                let timed = TaskRef { instance: instance.key, slot: place.slot };
-                self.timers.set(timed, self.now.steady + timeout_ms);
-                if task.is_started {
-                    return;
-                }
                 instance.record.stages[position].phase =
                     StagePhase::Issued(TaskPlace { is_started: true, ..task });
                 instance.record.note(position, InstanceEventKind::Started, None, now);
@@ -184,7 +186,7 @@ impl PipelineJudge {
             let output = NewRecord {
                 key: match output_key {
                     Some(key) => key,
-                    None => self.source_of(instance)?.key,
+                    None => self.source_key(instance)?,
                 },
                 value: Some(value),
                 headers: vec![
@@ -218,7 +220,7 @@ impl PipelineJudge {
         Ok(CheckedOutputs { published, kept })
     }
 
-    fn complete(
+    pub(super) fn complete(
         &mut self,
         instance: &mut OpenInstance,
         position: usize,
@@ -226,7 +228,11 @@ impl PipelineJudge {
         outputs: CheckedOutputs,
     ) {
         let stage = &mut instance.record.stages[position];
-        assert!(stage.is_active(), "exactly one result of a run counts");
+        assert!(!stage.is_completed(), "exactly one result of a run counts");
+        if stage.phase == StagePhase::Failed {
+            let failed = &mut self.documents.progress.stages[stage.slot].failed;
+            *failed = failed.saturating_sub(1);
+        }
         self.withdraw(instance.key, stage);
         for (place, record) in outputs.published {
             self.writes.origins.entry(place).or_default().push(origin);
@@ -251,7 +257,7 @@ impl PipelineJudge {
         self.attempts.refused += 1;
     }
 
-    fn ignore(&mut self, slot: usize) {
+    pub(super) fn ignore(&mut self, slot: usize) {
         self.documents.progress.stages[slot].ignored += 1;
         self.attempts.ignored += 1;
     }

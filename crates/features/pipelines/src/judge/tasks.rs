@@ -1,62 +1,171 @@
 //! The task of a stage whose conditions are met.
 
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
 use ottla_format::wire_value::WireValue;
+use ottla_model::TopicId;
 use ottla_service::records::NewRecord;
 
+use super::crashes::WORKER_LOST;
+use super::lane::LaneTask;
+use super::timers::TaskRef;
 use super::writes::record_bytes;
-use super::{MissingPayload, OpenInstance, PipelineJudge, ReadyTask, TargetPartition};
+use super::{MissingState, OpenInstance, PipelineJudge, ReadyTask, TargetPartition};
 use crate::limits::RECORD_BYTES_MAX;
-use crate::messages::{TaskInput, TaskMessage, TaskToken};
+use crate::messages::{LogRecord, TaskInput, TaskMessage, TaskToken};
 use crate::reports::InstanceEventKind;
-use crate::stored::{self, KeptOutput, KeptSource, StagePhase, TaskPlace};
+use crate::stored::{self, InstanceId, KeptOutput, KeptSource, StagePhase, StageRun, TaskPlace};
 
 /// Why a decision cannot use the payloads or the outputs that it needs.
 pub(super) enum PayloadObstacle {
-    Missing(MissingPayload),
+    Missing(MissingState),
     /// For this reason.
     Unusable(String),
 }
 
-impl From<MissingPayload> for PayloadObstacle {
-    fn from(missing: MissingPayload) -> Self {
+impl From<MissingState> for PayloadObstacle {
+    fn from(missing: MissingState) -> Self {
         Self::Missing(missing)
     }
 }
 
+/// The tasks to write.
+#[derive(Default)]
+pub(super) struct ReadyTasks {
+    fresh: VecDeque<ReadyTask>,
+    /// Those that lack a payload, by its offset. In this order one read serves many, whatever the order of the results.
+    deferred: BTreeMap<(i64, TaskRef), ReadyTask>,
+    /// The offset of the last deferred one. The next has at least this one, so that none waits for ever.
+    cursor: i64,
+}
+
+impl ReadyTasks {
+    pub fn push_back(&mut self, task: ReadyTask) {
+        self.fresh.push_back(task);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.fresh.is_empty() && self.deferred.is_empty()
+    }
+
+    fn next_deferred(&self) -> Option<((i64, TaskRef), ReadyTask)> {
+        let instance = InstanceId { partition: i32::MIN, offset: 0, topic: TopicId::ZERO };
+        let first = TaskRef { instance, slot: 0 };
+        let next = self.deferred.range((self.cursor, first)..).chain(&self.deferred).next();
+        next.map(|(key, task)| (*key, *task))
+    }
+}
+
 impl PipelineJudge {
-    /// Writes the next task. Returns whether one was ready.
-    pub fn issue_next(&mut self) -> Result<bool, MissingPayload> {
-        let Some(&ReadyTask { task, replaces }) = self.ready.front() else { return Ok(false) };
-        // The result of an earlier attempt may have counted since.
-        let opened = self.open_task(task).filter(|(instance, position)| {
-            match instance.record.stages[*position].phase {
-                StagePhase::Ready => true,
-                StagePhase::Issued(place) => replaces == Some(place.offset),
-                _ => false,
-            }
-        });
-        if let Some((mut instance, position)) = opened {
-            match self.task_record(&instance, position) {
-                Ok(record) => self.issue(&mut instance, position, record),
-                Err(PayloadObstacle::Missing(missing)) => return Err(missing),
-                Err(PayloadObstacle::Unusable(reason)) => {
-                    instance.record.note(
-                        position,
-                        InstanceEventKind::Error,
-                        Some(&reason),
-                        self.now.wall,
-                    );
-                    self.fail_attempt(&mut instance, position, &reason, false);
-                }
-            }
-            self.settle(instance);
+    /// Writes the next task, or defers it if that needs a read. Returns whether one was ready.
+    pub fn issue_next(&mut self) -> bool {
+        let Some(ready) = self.ready.fresh.pop_front() else { return false };
+        if let Err(MissingState::Payload(offset)) = self.issue_or_withhold(ready) {
+            self.ready.deferred.insert((offset, ready.task), ready);
         }
-        self.ready.pop_front();
+        true
+    }
+
+    /// Writes the next deferred or withheld task. Returns whether there was one.
+    pub fn issue_deferred(&mut self) -> Result<bool, MissingState> {
+        if let Some(ready) = self.next_withheld() {
+            let is_suspect = self.is_suspect(ready.task);
+            if let Some((instance, position)) = self.open_ready(ready) {
+                self.issue_or_fail(instance, position)?;
+            }
+            self.stages[ready.task.slot].pop_withheld(is_suspect);
+            return Ok(true);
+        }
+        let Some((key, ready)) = self.ready.next_deferred() else { return Ok(false) };
+        self.issue_or_withhold(ready)?;
+        self.ready.deferred.remove(&key);
+        self.ready.cursor = key.0;
         Ok(true)
     }
 
+    /// Takes the records that a read of the payload at `wanted` has returned.
+    pub fn add_payloads(&mut self, wanted: i64, records: &[LogRecord]) {
+        for record in records {
+            let owner = record.key.as_deref().and_then(stored::payload_owner);
+            let Some(((instance, slot), value)) = owner.zip(record.value.as_deref()) else {
+                continue;
+            };
+            if record.offset != wanted && !self.instances.contains(instance) {
+                continue;
+            }
+            self.payloads.insert_read(record.offset, Some(value));
+            if slot.is_none()
+                && self.payloads.key(record.offset).is_none()
+                && let Ok(source) = stored::decode::<KeptSource>(value, "payload")
+            {
+                self.payloads.insert_key(record.offset, source.key.as_deref());
+            }
+        }
+        // Without an effect if it was among them.
+        self.payloads.insert_read(wanted, None);
+    }
+
+    /// A task that an isolated stage has room for.
+    pub(super) fn next_withheld(&self) -> Option<ReadyTask> {
+        self.stages.iter().find_map(|stage| stage.next_withheld(|task| self.is_suspect(task)))
+    }
+
+    fn is_suspect(&self, task: TaskRef) -> bool {
+        let opened = self.open_task(task);
+        opened
+            .is_some_and(|(instance, position)| has_lost_worker(&instance.record.stages[position]))
+    }
+
+    /// `None` if the result of an earlier attempt has counted since.
+    fn open_ready(&self, ReadyTask { task, replaces }: ReadyTask) -> Option<(OpenInstance, usize)> {
+        self.open_task(task).filter(|(instance, position)| {
+            let phase = instance.record.stages[*position].phase;
+            phase == StagePhase::Ready
+                || phase.task().is_some_and(|place| replaces == Some(place.offset))
+        })
+    }
+
+    fn issue_or_withhold(&mut self, ready: ReadyTask) -> Result<(), MissingState> {
+        let Some((instance, position)) = self.open_ready(ready) else { return Ok(()) };
+        let is_suspect = has_lost_worker(&instance.record.stages[position]);
+        match self.stages[ready.task.slot].crashes.withhold(ready, is_suspect) {
+            true => Ok(()),
+            false => self.issue_or_fail(instance, position),
+        }
+    }
+
+    fn issue_or_fail(
+        &mut self,
+        mut instance: OpenInstance,
+        position: usize,
+    ) -> Result<(), MissingState> {
+        match self.task_record(&instance, position) {
+            Ok(record) => self.issue(&mut instance, position, record),
+            Err(PayloadObstacle::Missing(missing)) => return Err(missing),
+            Err(PayloadObstacle::Unusable(reason)) => {
+                let now = self.now.wall;
+                instance.record.note(position, InstanceEventKind::Error, Some(&reason), now);
+                self.fail_attempt(&mut instance, position, &reason, false);
+            }
+        }
+        self.settle(instance);
+        Ok(())
+    }
+
+    /// The key of an instance's source record.
+    pub(super) fn source_key(
+        &self,
+        instance: &OpenInstance,
+    ) -> Result<Option<Bytes>, PayloadObstacle> {
+        match instance.record.source.and_then(|offset| self.payloads.key(offset)) {
+            Some(key) => Ok(key),
+            None => Ok(self.source_of(instance)?.key),
+        }
+    }
+
     /// The source record of an instance.
-    pub(super) fn source_of(&self, instance: &OpenInstance) -> Result<KeptSource, PayloadObstacle> {
+    fn source_of(&self, instance: &OpenInstance) -> Result<KeptSource, PayloadObstacle> {
         self.payload(instance.record.source.ok_or_else(|| {
             let megabytes = RECORD_BYTES_MAX >> 20;
             let reason =
@@ -84,7 +193,8 @@ impl PipelineJudge {
         let topic = self.targets.topics[target].tag();
         let place = TaskPlace { topic, partition, offset, is_started: false };
         let timeout_ms = instance.version.definition.stages[position].timeout_ms;
-        self.stages[stage.slot].add(place, instance.key, timeout_ms);
+        let task = TaskRef { instance: instance.key, slot: stage.slot };
+        self.stages[stage.slot].add(place, LaneTask::new(task, stage, timeout_ms));
         self.documents.progress.stages[stage.slot].issued += 1;
         stage.phase = StagePhase::Issued(place);
         instance.record.note(position, InstanceEventKind::Issued, None, self.now.wall);
@@ -147,4 +257,8 @@ impl PipelineJudge {
             bytes => Err(too_large(bytes)),
         }
     }
+}
+
+fn has_lost_worker(stage: &StageRun) -> bool {
+    stage.error.as_ref().is_some_and(|reason| reason.ends_with(WORKER_LOST))
 }

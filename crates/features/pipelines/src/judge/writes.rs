@@ -9,7 +9,7 @@ use ottla_service::records::NewRecord;
 use super::ResultPlace;
 use crate::limits::{RECORD_BYTES_MAX, RECORD_OVERHEAD_BYTES};
 use crate::stored::{
-    self, InstanceId, InstanceRecord, PAYLOAD_PARTITION, PipelineVersion, payload_key,
+    self, InstanceId, InstanceRecord, LateResult, PAYLOAD_PARTITION, PipelineVersion, payload_key,
 };
 
 /// The positions of the state topic and of the history topic among the targets.
@@ -126,6 +126,13 @@ impl RoundWrites {
     pub fn push_history(&mut self, key: InstanceId, record: &InstanceRecord) {
         let value = Some(stored::encode(record));
         let record = NewRecord { key: Some(key.encode()), value, ..NewRecord::default() };
+        self.push(TargetPartition { target: HISTORY_TARGET, partition: 0 }, record);
+    }
+
+    /// Adds a note about a result whose instance neither runs nor has failed.
+    pub fn push_late_result(&mut self, instance: InstanceId, slot: usize, late: LateResult) {
+        let key = Some(payload_key(instance, Some(slot)));
+        let record = NewRecord { key, value: Some(stored::encode(&late)), ..NewRecord::default() };
         self.push(TargetPartition { target: HISTORY_TARGET, partition: 0 }, record);
     }
 

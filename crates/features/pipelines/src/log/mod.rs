@@ -4,10 +4,12 @@
 //! | --- | --- |
 //! | this one | a caller's access to one pipeline: its documents and its topics |
 //! | `writer` | the takeover of the transactional id, and its transactions |
+//! | `group_offsets` | the offsets of a stage's consumer group |
 //! | `reader` | committed records by offset |
 //! | `read_memory`, `decoding` | the memory of an engine's fetch; records within that memory |
 
 mod decoding;
+mod group_offsets;
 mod read_memory;
 mod reader;
 mod writer;

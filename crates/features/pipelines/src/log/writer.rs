@@ -11,8 +11,8 @@ use ottla_model::{ProducerIdAndEpoch, Sequence};
 use ottla_service::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
 use ottla_service::records::NewRecord;
 use ottla_service::{
-    AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, PendingProduce,
-    ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
+    AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, CommitTransaction,
+    PendingProduce, ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
 };
 use ottla_wire::batch::packer::{BatchSender, PackedBatch};
 use tokio::time::Instant;
@@ -120,6 +120,25 @@ impl<'a> PipelineWriter<'a> {
         self.producer = committed.producer;
         self.version = committed.version;
         Ok(())
+    }
+
+    /// Moves the consumer group of a stage with the transaction, also while it has members.
+    ///
+    /// A failure does not stop the round: the judge sees that the group has not moved, and asks again.
+    pub async fn skip_tasks(&self, stage: &str, offsets: BTreeMap<i32, i64>) {
+        let pipeline = self.access.names.0;
+        let id = self.id.as_str().into();
+        let transaction = CommitTransaction { id, producer: self.producer, adds_group: true };
+        match self.access.commit_task_offsets(stage, offsets, Some(transaction)).await {
+            Ok(()) => tracing::info!(
+                pipeline,
+                stage,
+                "workers keep leaving, so their group skips its next tasks"
+            ),
+            Err(error) => {
+                tracing::warn!(pipeline, stage, %error, "workers keep leaving, and their group cannot skip a task")
+            }
+        }
     }
 
     /// Aborts a transaction that has failed, so that it blocks no reader. Without success, the next writer does so.

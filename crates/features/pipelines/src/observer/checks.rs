@@ -2,10 +2,46 @@
 
 use ottla_model::{counted, printable};
 use ottla_monitor::health::Finding;
-use ottla_monitor::observer::ObserverOptions;
+use ottla_monitor::observer::{ObserverOptions, seconds_since};
 
 use super::{ObservedPipeline, ObservedPipelines};
 use crate::PipelineNames;
+use crate::limits::REPORTED_LOST_MEMBERS;
+
+pub(super) fn blocked_stages(
+    seen: &ObservedPipelines,
+    options: &ObserverOptions,
+    now_ms: i64,
+) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for pipeline in unpaused(seen).filter(|pipeline| pipeline.outage.is_none()) {
+        for stage in &pipeline.figures.stages {
+            let seconds = seconds_since(stage.overdue_since, now_ms).unsigned_abs();
+            let cause = if stage.lost_workers >= REPORTED_LOST_MEMBERS {
+                format!("{} workers have crashed or left with its tasks", stage.lost_workers)
+            } else if stage.overdue_since.is_some() && seconds >= options.stall_time.as_secs() {
+                format!(
+                    "a worker has been silent for {seconds} s after a time-out, and tasks wait for it"
+                )
+            } else {
+                continue;
+            };
+            let name = printable(&stage.name);
+            let message = format!("stage {name} of {} is blocked: {cause}", title(pipeline));
+            let suspect = stage
+                .suspect
+                .iter()
+                .map(|id| format!("the likely cause is instance {}", printable(id)));
+            let remedy = "read the log of its workers, and repair or restart them";
+            found.push(
+                Finding::new("stage_blocked", None, message, remedy)
+                    .with_evidence(suspect)
+                    .with_command(format!("{} --stage {name}", command("instances", pipeline))),
+            );
+        }
+    }
+    found
+}
 
 pub(super) fn stages_without_workers(
     seen: &ObservedPipelines,

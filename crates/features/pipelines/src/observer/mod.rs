@@ -212,8 +212,12 @@ impl ObservedFeature for ObservedPipelines {
     }
 
     fn findings(&self, options: &ObserverOptions, now_ms: i64) -> Vec<Finding> {
-        [checks::stages_without_workers(self, options, now_ms), checks::with_failed_instances(self)]
-            .concat()
+        [
+            checks::blocked_stages(self, options, now_ms),
+            checks::stages_without_workers(self, options, now_ms),
+            checks::with_failed_instances(self),
+        ]
+        .concat()
     }
 
     /// A stage has a consumer group and a share group. Workers use only one of the two, so the other would seem stalled.
@@ -265,6 +269,32 @@ mod tests {
             let pipeline = &seen.0[JOB];
             let seconds = pipeline.unserved_seconds(&pipeline.figures.stages[0], second * 1_000);
             assert_eq!(seconds, expected);
+        }
+    }
+
+    #[test]
+    fn a_stage_whose_workers_keep_crashing_or_stay_silent_is_reported() {
+        let time = std::time::Duration::from_secs(50);
+        let options = ObserverOptions {
+            interval: time,
+            stall_time: time,
+            ignored_groups: Vec::new(),
+            transaction_time: time,
+            topics_max: 0,
+            groups_max: 0,
+            partitions_max: 0,
+        };
+        for (stage, findings) in [
+            (r#""lostWorkers": 1, "overdueSince": 999000"#, 0),
+            (r#""lostWorkers": 2"#, 1),
+            (r#""overdueSince": 1000"#, 1),
+        ] {
+            let checkpoint = format!(r#"{{"stages": [{{"name": "s", "waiting": 1, {stage}}}]}}"#);
+            let figures = serde_json::from_str(&checkpoint).unwrap();
+            let pipeline = ObservedPipeline { figures, ..ObservedPipeline::default() };
+            let seen = ObservedPipelines([(JOB.to_owned(), pipeline)].into());
+            let found = seen.findings(&options, 1_000_000);
+            assert_eq!(found.len(), findings, "{found:?}");
         }
     }
 

@@ -14,6 +14,9 @@ use super::{PipelineVersion, shortened};
 use crate::limits::{EVENT_DETAILS_MAX, EVENTS_MAX};
 use crate::reports::InstanceEventKind;
 
+/// The detail of the event of a [`LateResult`].
+const LATE_RESULT: &str = "a valid result has come too late to count: its work was done";
+
 /// The source record of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct InstanceId {
@@ -106,6 +109,8 @@ pub(crate) enum StagePhase {
     /// With the offset of its outputs' payload, if another stage needs them.
     Completed(Option<i64>),
     Failed,
+    /// It is issued, and its time-out runs. From feature level 16 on.
+    Timed(TaskClock),
 }
 
 wire_enum!(StagePhase, "phase of a stage", {
@@ -115,7 +120,44 @@ wire_enum!(StagePhase, "phase of a stage", {
     4 Backoff(until),
     5 Completed(outputs),
     6 Failed,
+    7 Timed(clock),
 });
+
+impl StagePhase {
+    /// The record of its task, while that has no result.
+    pub fn task(self) -> Option<TaskPlace> {
+        match self {
+            Self::Issued(place) | Self::Timed(TaskClock { place, .. }) => Some(place),
+            _ => None,
+        }
+    }
+}
+
+/// The time-out of a task that a worker has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TaskClock {
+    pub place: TaskPlace,
+    /// The wall-clock time of its end.
+    pub due: i64,
+    /// The party with which it stops: 0 for none, 1 for a share group's lock, or else the hash of a member's id.
+    pub holder: u64,
+    /// That member has answered a later task of the partition.
+    pub is_skipped: bool,
+    /// It has ended once while no engine ran, and was extended.
+    pub is_extended: bool,
+}
+
+wire_struct!(TaskClock { place, due, holder, is_skipped, is_extended });
+
+/// A valid result that did not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LateResult {
+    /// The wall-clock time of its verdict.
+    pub time: i64,
+    pub attempt: u32,
+}
+
+wire_struct!(LateResult { time, attempt });
 
 /// The record of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,7 +202,8 @@ impl StageRun {
 
     /// Whether it can end without another stage or an operator.
     pub fn is_active(&self) -> bool {
-        matches!(self.phase, StagePhase::Ready | StagePhase::Issued(_) | StagePhase::Backoff(_))
+        matches!(self.phase, StagePhase::Ready | StagePhase::Backoff(_))
+            || self.phase.task().is_some()
     }
 
     pub fn is_completed(&self) -> bool {
@@ -195,22 +238,51 @@ impl InstanceRecord {
         detail: Option<&str>,
         now: i64,
     ) {
-        if detail.is_some() {
-            let detailed = self.events.iter_mut().rev().filter(|event| event.detail.is_some());
-            detailed.skip(EVENT_DETAILS_MAX - 1).for_each(|event| event.detail = None);
-        }
-        if self.events.len() >= EVENTS_MAX {
-            self.events.remove(0);
-        }
         let StageRun { slot, attempt, .. } = self.stages[position];
         let elapsed_ms = now.saturating_sub(self.started);
-        self.events.push(StoredEvent {
+        self.push_event(StoredEvent {
             elapsed_ms,
             kind,
             slot,
             attempt,
             detail: detail.map(shortened),
         });
+    }
+
+    /// Adds the event of a late result. Returns false if it repeats the last event.
+    pub fn note_late(&mut self, slot: usize, LateResult { time, attempt }: LateResult) -> bool {
+        let is_repeated = self.events.last().is_some_and(|last| {
+            last.slot == slot
+                && last.attempt == attempt
+                && last.detail.as_deref() == Some(LATE_RESULT)
+        });
+        if !is_repeated {
+            let elapsed_ms = time.saturating_sub(self.started);
+            let kind = InstanceEventKind::Refused;
+            let detail = Some(LATE_RESULT.to_owned());
+            self.push_event(StoredEvent { elapsed_ms, kind, slot, attempt, detail });
+        }
+        !is_repeated
+    }
+
+    fn push_event(&mut self, event: StoredEvent) {
+        if event.detail.is_some() {
+            let detailed = self.events.iter_mut().rev().filter(|event| event.detail.is_some());
+            detailed.skip(EVENT_DETAILS_MAX - 1).for_each(|event| event.detail = None);
+        }
+        if self.events.len() >= EVENTS_MAX {
+            self.events.remove(0);
+        }
+        self.events.push(event);
+    }
+
+    /// The offsets of its payloads.
+    pub fn payloads(&self) -> impl Iterator<Item = i64> {
+        let outputs = self.stages.iter().filter_map(|stage| match stage.phase {
+            StagePhase::Completed(offset) => offset,
+            _ => None,
+        });
+        outputs.chain(self.source)
     }
 
     /// Begins the next run, which repeats the failed stages, the one at `from`, and all after them.

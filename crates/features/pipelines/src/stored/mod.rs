@@ -20,8 +20,10 @@ pub(crate) use self::documents::{
     OWNER_KEY, PROGRESS_KEY, PipelineDocuments, PipelineProgress, PipelineVersion, StageProgress,
     TopicPositions, WRITER_KEY, WriterMark, version_key,
 };
-pub(crate) use self::instance::{InstanceId, InstanceRecord, StagePhase, StageRun, TaskPlace};
-pub(crate) use self::payload::{KeptOutput, KeptSource, payload_key};
+pub(crate) use self::instance::{
+    InstanceId, InstanceRecord, LateResult, StagePhase, StageRun, TaskClock, TaskPlace,
+};
+pub(crate) use self::payload::{KeptOutput, KeptSource, payload_key, payload_owner};
 use crate::error::{PipelineError, PipelineResult};
 
 /// The partitions of the state topic.

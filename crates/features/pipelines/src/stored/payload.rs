@@ -3,7 +3,8 @@
 //! An instance has its own copies, so it outlives the retention and the deletion of its source.
 
 use bytes::Bytes;
-use ottla_format::wire_value::{WireValue as _, wire_struct};
+use ottla_format::codec::ByteReader;
+use ottla_format::wire_value::{WireValue, wire_struct};
 
 use super::InstanceId;
 
@@ -35,4 +36,11 @@ pub(crate) fn payload_key(instance: InstanceId, slot: Option<usize>) -> Bytes {
     instance.put(&mut bytes);
     slot.put(&mut bytes);
     bytes.into()
+}
+
+/// Reads such a key.
+pub(crate) fn payload_owner(key: &[u8]) -> Option<(InstanceId, Option<usize>)> {
+    let mut reader = ByteReader::new(key);
+    let instance = InstanceId::read(&mut reader, "payload").ok()?;
+    Some((instance, WireValue::read(&mut reader, "payload").ok()?))
 }

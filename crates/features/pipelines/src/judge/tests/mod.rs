@@ -1,5 +1,8 @@
 //! A judge on topics in memory.
 
+mod crashes;
+mod late;
+mod reads;
 mod timeouts;
 mod verdicts;
 
@@ -25,7 +28,12 @@ struct Court {
     tasks: Vec<Value>,
     sources: i64,
     restarts: u64,
+    /// The reads of the state topic so far.
+    reads: usize,
 }
+
+/// The payloads that one read returns.
+const READ_RECORDS: usize = 20;
 
 fn targets_of(documents: &PipelineDocuments) -> TargetTopics {
     let mut targets = TargetTopics::default();
@@ -60,9 +68,18 @@ impl Court {
         progress.add_version(&definition);
         let versions = [(1, Arc::new(PipelineVersion::new(definition, &progress).unwrap()))].into();
         let committed = PipelineDocuments { progress, versions, owner: None };
-        let judge =
+        let mut judge =
             PipelineJudge::new(committed.clone(), targets_of(&committed), BTreeMap::new(), 0);
-        Self { judge, committed, logs: BTreeMap::new(), tasks: Vec::new(), sources: 0, restarts: 0 }
+        judge.stores_clocks = true;
+        Self {
+            judge,
+            committed,
+            logs: BTreeMap::new(),
+            tasks: Vec::new(),
+            sources: 0,
+            restarts: 0,
+            reads: 0,
+        }
     }
 
     /// Replaces the judge, which loses all that is not committed.
@@ -79,9 +96,10 @@ impl Court {
         });
         let ends = ends.collect();
         self.restarts += 1;
-        let now = self.judge.now;
+        let PipelineJudge { now, stores_clocks, .. } = self.judge;
         self.judge = PipelineJudge::new(self.committed.clone(), targets, ends, self.restarts << 32);
         self.judge.now = now;
+        self.judge.stores_clocks = stores_clocks;
         let mut recovered = RecoveredInstances::default();
         let floor = self.committed.progress.floor;
         let running = self.records("state", RUNNING_PARTITION);
@@ -122,27 +140,34 @@ impl Court {
     }
 
     /// Repeats a decision until its payloads are loaded.
-    fn loading<T>(
-        &mut self,
-        decide: impl Fn(&mut PipelineJudge) -> Result<T, MissingPayload>,
-    ) -> T {
+    fn loading<T>(&mut self, decide: impl Fn(&mut PipelineJudge) -> Result<T, MissingState>) -> T {
         loop {
             match decide(&mut self.judge) {
                 Ok(decided) => return decided,
-                Err(MissingPayload(offset)) => {
-                    let record =
-                        &self.logs[&("state".to_owned(), PAYLOAD_PARTITION)][offset as usize];
-                    self.judge
-                        .payloads
-                        .insert(offset, record.clone().and_then(|record| record.value));
+                Err(MissingState::Payload(offset)) => {
+                    let mut records = self.records("state", PAYLOAD_PARTITION);
+                    records.retain(|record| record.offset >= offset);
+                    records.truncate(READ_RECORDS);
+                    self.judge.add_payloads(offset, &records);
+                }
+                Err(MissingState::Failed(key)) => {
+                    let mut scan = FailedScan::new(self.counts().failed, [key]);
+                    self.records("state", FAILED_PARTITION)
+                        .iter()
+                        .for_each(|record| scan.add(record));
+                    self.judge.add_failed(scan);
                 }
             }
+            self.reads += 1;
         }
     }
 
     /// Ends a round without a commit. Its tasks can be read all the same.
     fn write(&mut self) -> RoundWrites {
-        while self.loading(PipelineJudge::issue_next) {}
+        while self.judge.issue_next()
+            || self.judge.store_next_clock()
+            || self.loading(PipelineJudge::issue_deferred)
+        {}
         let writes = self.judge.end_round();
         for (place, records) in &writes.records {
             if self.judge.targets.topics[place.target].name.ends_with(".tasks") {
