@@ -69,7 +69,7 @@ class StepEndpoint(Handle):
 
 
 class StepReader(Handle):
-    """Yields each event of a step with its records, which only RECORDS has. It ends after DURABLE; after an error it tries again."""
+    """Yields each event of a step with its records, which only RECORDS has. It ends after DURABLE."""
 
     def __init__(self, handle: int, step_input: "StepInput") -> None:
         super().__init__(handle)
