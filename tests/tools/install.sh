@@ -33,14 +33,14 @@ LANES=(
   "node-native node azurite console"
   "java kafka java-binding binding-tests flink spark beam spring iceberg-catalog iceberg-sink kubernetes"
   "python kafka-python-tests old-confluent deploy-tests monitoring iceberg duckdb"
-  "minio helm vault kcat promtool prometheus chromium rsyslog postgres ruby valgrind pkg-config linters"
+  "minio helm vault kcat promtool prometheus chromium rsyslog postgres postgres-15 postgres-18 ruby valgrind pkg-config linters"
 )
 
 CLIENTS="librdkafka go java kcat node old-confluent python"
-OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring postgres promtool rsyslog vault versitygw"
+OF_TEST="$CLIENTS azurite chromium console iceberg kafka minio monitoring postgres postgres-18 promtool rsyslog vault versitygw"
 OF_RELEASE="$CLIENTS node-native rskafka deploy-tests helm last-release promtool"
 OF_RELEASE+=" binding-tests java-binding pkg-config ruby valgrind"
-OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests prometheus rust-tests"
+OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm iceberg-catalog kafka-python-tests postgres-15 prometheus rust-tests"
 
 say() { printf 'tools: %s\n' "$*"; }
 has() { command -v "$1" >/dev/null 2>&1; }
@@ -84,6 +84,8 @@ version_of() {
     kcat | promtool | prometheus | chromium | valgrind | pkg-config) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
+    postgres-15) echo "$POSTGRES_15_VERSION" ;;
+    postgres-18) echo "$POSTGRES_18_VERSION" ;;
     linters)
       echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION $ESLINT_VERSION $ESLINT_JS_VERSION" \
         "$ESLINT_GLOBALS_VERSION $TYPESCRIPT_VERSION $NODE_TYPES_VERSION" \
@@ -585,6 +587,16 @@ install_postgres() {
   "$tools/postgres/bin/psql" --version
   "$tools/postgres/bin/pgbench" --version
 }
+
+# For the tests with a standby: a version without failover slots, and one with them.
+pinned_postgres() { # version
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/$tool" "postgresql=$1"
+  "$tools/$tool/bin/pg_basebackup" --version
+}
+
+install_postgres_15() { pinned_postgres "$POSTGRES_15_VERSION"; }
+install_postgres_18() { pinned_postgres "$POSTGRES_18_VERSION"; }
 
 # ruff, mypy, ESLint, tsc, Checkstyle and shellcheck, for `make verify`.
 install_linters() {
