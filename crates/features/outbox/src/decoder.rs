@@ -5,6 +5,7 @@ use ottla_library::SourceRecord;
 use crate::error::{OutboxError, OutboxResult};
 use crate::limits::COLUMNS_MAX;
 use crate::mapping::{RowMapper, memory_of};
+use crate::moves::RowMoves;
 use crate::options::RelayOptions;
 use crate::position::{CommitIdentity, CommitMark, Lsn, RelayPosition};
 use crate::postgres::{BINARY_TYPE, ColumnValues, SlotMessage};
@@ -74,6 +75,7 @@ pub(crate) struct SlotDecoder<'a> {
     row: Option<CommitMark>,
     /// That transaction.
     commit: CommitIdentity,
+    moves: RowMoves<'a>,
 }
 
 impl<'a> SlotDecoder<'a> {
@@ -81,6 +83,7 @@ impl<'a> SlotDecoder<'a> {
         options: &'a RelayOptions,
         key_columns: Option<Vec<&'a str>>,
         stored: CommitMark,
+        partition_key: &'a [String],
     ) -> Self {
         Self {
             options,
@@ -90,6 +93,7 @@ impl<'a> SlotDecoder<'a> {
             mapper: None,
             row: None,
             commit: CommitIdentity::default(),
+            moves: RowMoves::new(options, partition_key),
         }
     }
 
@@ -99,6 +103,7 @@ impl<'a> SlotDecoder<'a> {
             _ if rows.fault.is_some() => {}
             SlotMessage::Begin { commit } => {
                 self.commit = commit;
+                self.moves.deleted = None;
                 self.row = Some(CommitMark::before(commit.lsn));
             }
             SlotMessage::Commit { end } => {
@@ -122,6 +127,9 @@ impl<'a> SlotDecoder<'a> {
             SlotMessage::Insert { table, values } if table == own_table => {
                 rows.fault = self.insert(&values, rows).err();
             }
+            SlotMessage::Delete { table, values } if table == own_table => {
+                self.moves.deleted = Some(values);
+            }
             _ => {}
         }
     }
@@ -134,15 +142,23 @@ impl<'a> SlotDecoder<'a> {
         if *row <= rows.end.mark {
             return Err(OutboxError::malformed("order of commits"));
         }
+        // A move has a number like any insert, so positions do not depend on whether it is recognised.
+        let is_move = self.moves.origin_of(values, mapper).is_some();
         if *row > self.stored {
             let position =
                 RelayPosition { mark: *row, last_commit: self.commit, ..rows.end.clone() };
-            let record = mapper.map(values, position.encode())?;
-            rows.bytes += memory_of(&record, values);
-            rows.records.push(record);
+            if !is_move {
+                let record = mapper.map(values, position.encode())?;
+                rows.bytes += memory_of(&record, values);
+                rows.records.push(record);
+            }
             rows.end = position;
         }
         rows.end.mark = *row;
+        // The moved row may be one of the skipped ones, which must stay.
+        if is_move && self.options.skips_existing() {
+            return Ok(());
+        }
         if let Some(key) =
             self.key_columns.as_ref().and_then(|names| mapper.literals(values, names))
         {
@@ -182,7 +198,7 @@ mod tests {
         let options = RelayOptions::of_test();
         let column = |name: &str| SentColumn { name: name.to_owned(), type_oid: 25 };
         let columns = ["id", "aggregatetype", "aggregateid", "payload"].map(column).into();
-        let mut decoder = SlotDecoder::new(&options, Some(vec!["id"]), stored);
+        let mut decoder = SlotDecoder::new(&options, Some(vec!["id"]), stored, &[]);
         let mut rows = DecodedRows::default();
         let commit = CommitIdentity { lsn: Lsn(100), time_us: 1, xid: 2 };
         decoder.decode(SlotMessage::Begin { commit }, &mut rows);

@@ -8,12 +8,15 @@
 //! Without an integer id, updated rows have lost their place. They come first, as the row that has stopped the relay
 //! should, and have a cursor of their own.
 
+use std::collections::BTreeSet;
+
 use sha2::{Digest, Sha256};
 
-use crate::error::{OutboxError, OutboxResult};
+use crate::error::OutboxResult;
 use crate::history::peek;
 use crate::limits::{LATER_ROWS_MAX, LONG_QUERY_TIMEOUT};
-use crate::mapping::{RowMapper, of_hex};
+use crate::mapping::RowMapper;
+use crate::moves::RowMoves;
 use crate::options::RelayOptions;
 use crate::position::{ExistingProgress, RankCursor, SlotSnapshot};
 use crate::postgres::{
@@ -166,6 +169,7 @@ impl<'a> ExistingScan<'a> {
         let mut remaining = 0;
         let mut updated = 0;
         let mut has_displaced = false;
+        let mut has_cursor = false;
         while let Some(row) = self.next(connection).await? {
             relayed += u64::from(row.is_relayed);
             remaining += u64::from(!row.is_relayed);
@@ -173,50 +177,87 @@ impl<'a> ExistingScan<'a> {
             has_displaced |= !row.is_relayed && row.group == 1;
             if row.is_relayed && row.cursor.rank == stored[row.group].rank {
                 found[row.group] = row.cursor;
+                has_cursor = true;
             }
         }
         // A relayed row that is not in its place is deleted, or among the displaced ones.
         let is_accounted = relayed == done || (relayed < done && !has_displaced);
-        // Under another key, a relayed row or a new one looks like an old one that remains.
-        let has_surplus = updated > 0 && remaining > self.stored.total.saturating_sub(done);
+        // Under another key, a relayed row or a new one looks like an old one that remains. So do all rows under
+        // another id column.
+        let has_surplus =
+            (updated > 0 || !has_cursor) && remaining > self.stored.total.saturating_sub(done);
         Ok(found == stored && is_accounted && !has_surplus && updated <= LATER_ROWS_MAX)
     }
 }
 
-/// Reads the keys of the rows that the slot has, among them all that an earlier snapshot shows. Nobody may read the slot.
+/// The rows that a slot has.
+#[derive(Default)]
+pub(crate) struct SlotInserts {
+    /// The sorted hashes of their keys. An old row that has moved to another partition is not among them.
+    pub keys: Vec<u128>,
+    /// The lowest id of a transaction that has inserted or moved a row.
+    pub oldest_xid: Option<u32>,
+}
+
+/// Reads the rows that the slot has, among them all that an earlier snapshot shows. Nobody may read the slot.
 ///
 /// `None`: they are too many, or one has no key.
-pub(crate) async fn inserted_keys(
+pub(crate) async fn slot_inserts(
     connection: &mut DatabaseConnection,
     setup: &DatabaseSetup,
     options: &RelayOptions,
-) -> OutboxResult<Option<Vec<u128>>> {
+) -> OutboxResult<Option<SlotInserts>> {
     // A slot shows only flushed WAL, and an asynchronous commit is visible before. This commit flushes it.
     connection.query("SELECT pg_logical_emit_message(true, 'ottla', '')").await?;
-    // 73 and 82 are the tags of Insert and Relation.
-    let sql =
-        format!("SELECT data FROM {} WHERE get_byte(data, 0) IN (73, 82)", peek(options, "NULL"));
-    connection.send_query(&sql).await?;
+    connection.send_query(&format!("SELECT data FROM {}", peek(options, "NULL, NULL"))).await?;
     let identity = identity_of(setup, options);
     let mut mapper = RowMapper::new(options, Vec::new());
-    let mut keys = Vec::new();
+    let mut moves = RowMoves::new(options, setup.table.partition_key());
+    let mut inserts = SlotInserts::default();
+    let mut moved = Vec::new();
+    let mut xid = 0;
+    let mut is_complete = true;
     while let Some(row) = connection.next_row(LONG_QUERY_TIMEOUT).await? {
-        let parse = || SlotMessage::of_output(&of_hex(row.first()?.as_ref()?)?);
-        match parse().ok_or_else(|| OutboxError::malformed("message of a slot"))? {
+        match connection.peeked_message(&row)? {
+            SlotMessage::Begin { commit } => {
+                xid = commit.xid;
+                moves.deleted = None;
+            }
             SlotMessage::Relation { table, columns } if table == setup.table.oid => {
                 mapper = RowMapper::new(options, columns);
             }
+            SlotMessage::Delete { table, values } if table == setup.table.oid => {
+                moves.deleted = Some(values);
+            }
             SlotMessage::Insert { table, values } if table == setup.table.oid => {
-                match mapper.literals(&values, &identity) {
-                    Some(key) if keys.len() < LATER_ROWS_MAX => keys.push(hash_of(&key)),
-                    _ => return Ok(None),
+                let hash = |row: &ColumnValues| Some(hash_of(&mapper.literals(row, &identity)?));
+                let has_room = inserts.keys.len() + 2 * moved.len() < LATER_ROWS_MAX;
+                let origin = moves.origin_of(&values, &mapper).map(|origin| hash(&origin));
+                match (origin, hash(&values).filter(|_| has_room)) {
+                    (None, Some(key)) => inserts.keys.push(key),
+                    (Some(Some(origin)), Some(key)) => moved.push((origin, key)),
+                    _ => is_complete = false,
                 }
+                inserts.oldest_xid = Some(older_xid(xid, inserts.oldest_xid.unwrap_or(xid)));
             }
             _ => {}
         }
     }
-    keys.sort_unstable();
-    Ok(Some(keys))
+    inserts.keys.sort_unstable();
+    let mut followed = BTreeSet::new();
+    for (origin, key) in moved {
+        if inserts.keys.binary_search(&origin).is_ok() || followed.contains(&origin) {
+            followed.insert(key);
+        }
+    }
+    inserts.keys.extend(followed);
+    inserts.keys.sort_unstable();
+    Ok(is_complete.then_some(inserts))
+}
+
+/// Transaction ids wrap.
+pub(crate) fn older_xid(first: u32, second: u32) -> u32 {
+    if first.wrapping_sub(second).cast_signed() < 0 { first } else { second }
 }
 
 /// The primary key, or else the id.

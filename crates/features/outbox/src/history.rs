@@ -5,7 +5,7 @@ use ottla_library::SourcePosition;
 use crate::error::{OutboxError, OutboxResult};
 use crate::existing::extend_digest;
 use crate::mapping::of_hex;
-use crate::options::{ExistingRows, RelayOptions};
+use crate::options::RelayOptions;
 use crate::position::{CommitIdentity, CommitMark, Lsn, RelayPosition, TableOrigin};
 use crate::postgres::{DatabaseConnection, escape_identifier, escape_literal, text_of};
 use crate::setup::{DatabaseSetup, START_AGAIN};
@@ -95,7 +95,7 @@ fn check_publication(
     } else {
         return Ok(());
     };
-    if options.accepted_publication.as_ref() == Some(&revision) {
+    if options.accepts(&revision) {
         return Ok(());
     }
     Err(OutboxError::fault(format!(
@@ -119,11 +119,12 @@ pub(crate) fn check_slot(
     let name = &options.name;
     let slot_name = options.slot();
     let needed = stored.filter(|stored| !stored.is_before_slot()).map(RelayPosition::needed_lsn);
-    let copies = options.existing_rows != ExistingRows::Skip
-        && stored.is_none_or(|stored| stored.mark.lsn == Lsn(0));
+    let copies = !options.skips_existing() && stored.is_none_or(|stored| stored.mark.lsn == Lsn(0));
     let read_faults = setup.table.read_faults(&setup.server.user, "the first start");
     let fault = match (needed, &setup.slot) {
-        (None, Some(_)) if stored.is_none() && options.adopts_slot => return Ok(()),
+        (None, found) if stored.is_none() && options.adopts_slot => {
+            return check_adoption(found.is_some(), options);
+        }
         (None, Some(_)) if stored.is_none() => format!(
             "slot {slot_name} exists, but source {name} has no position: another cluster or program \
              uses the slot, the source was deleted, or Ottla was restored; pass --adopt-slot to continue where the slot is, \
@@ -142,6 +143,24 @@ pub(crate) fn check_slot(
         _ => return Ok(()),
     };
     Err(OutboxError::fault(fault))
+}
+
+/// Fails if the first start with `--adopt-slot` would relay rows that the slot's former reader has, or omit wanted ones.
+fn check_adoption(has_slot: bool, options: &RelayOptions) -> OutboxResult<()> {
+    let slot = options.slot();
+    if !has_slot {
+        return Err(OutboxError::fault(format!(
+            "there is no slot {slot} to adopt; correct --slot, or omit --adopt-slot to create it and \
+             relay all rows that the table has"
+        )));
+    }
+    if options.existing_rows.is_some() && !options.skips_existing() {
+        return Err(OutboxError::usage(format!(
+            "--adopt-slot relays no row from before slot {slot}, but --existing-rows asks for those \
+             rows; omit one of the two"
+        )));
+    }
+    Ok(())
 }
 
 /// Fails unless the server's WAL contains the position. A promoted standby passes if it had all WAL up to there.
@@ -197,7 +216,7 @@ pub(crate) async fn check_replay(
            FROM {} GROUP BY xid::text
            HAVING bool_or(get_byte(data, 0) = 73 AND encode(substr(data, 2, 4), 'hex') = '{:08x}')
          ) commits WHERE head < '{:016x}'",
-        peek(options, &format!("'{bound}'")),
+        peek(options, &format!("'{bound}', NULL")),
         present.table,
         bound.0,
     );
@@ -210,10 +229,10 @@ pub(crate) async fn check_replay(
     if found == expected { Ok(()) } else { Err(diverged(stored, present, options)) }
 }
 
-/// The call that lists the slot's messages up to an LSN or NULL, and consumes none.
-pub(crate) fn peek(options: &RelayOptions, bound: &str) -> String {
+/// The call that lists the slot's messages, and consumes none. `bounds` are an LSN and a count, each of which may be NULL.
+pub(crate) fn peek(options: &RelayOptions, bounds: &str) -> String {
     format!(
-        "pg_logical_slot_peek_binary_changes({}, {bound}, NULL, 'proto_version', '1', 'publication_names', {})",
+        "pg_logical_slot_peek_binary_changes({}, {bounds}, 'proto_version', '1', 'publication_names', {})",
         escape_literal(&options.slot()),
         escape_literal(&escape_identifier(&options.publication())),
     )

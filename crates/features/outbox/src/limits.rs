@@ -86,3 +86,33 @@ pub const NAME_BYTES_MAX: usize = 63;
 
 /// PostgreSQL's own bound on the columns of a table.
 pub(crate) const COLUMNS_MAX: usize = 1_600;
+
+/// The time for the other hosts to answer once a primary is found. One of them may be its successor.
+pub const OTHER_HOSTS_GRACE: Duration = Duration::from_secs(1);
+
+/// The time in which a check asks a standby for its settings.
+pub const STANDBY_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The interval at which a relay that could count as a standby ends its stream to release WAL. Each new stream decodes the
+/// retained WAL again.
+pub const PAUSE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The newest partitions that a stored memo has room for. A note has 8 KiB.
+pub const STORED_PARTITIONS_MAX: usize = 160;
+
+/// The rows or messages that a check maps. The row that has stopped a relay is the first of them.
+pub const REHEARSED_ROWS_MAX: u64 = 20_000;
+
+/// The time for each query of that check. A slot may have gigabytes of WAL without a row.
+pub const REHEARSAL_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The time without a stored report after which a relay is not ready: two reports of an idle relay, and a margin.
+pub const READY_SILENCE_MAX: Duration = Duration::from_secs(25);
+
+/// The connections of the monitoring listener. Further ones wait in the backlog.
+#[cfg(feature = "cli")]
+pub const MONITORING_CONNECTIONS_MAX: usize = 64;
+
+/// The time for one request to it.
+#[cfg(feature = "cli")]
+pub const MONITORING_TIME_MAX: Duration = Duration::from_secs(5);

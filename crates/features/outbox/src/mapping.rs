@@ -62,7 +62,10 @@ impl<'a> RowMapper<'a> {
             return Err(OutboxError::malformed("number of values"));
         }
         let (record, topic) = match &self.places {
-            Ok(places) => (self.record(places, values), self.route(values)),
+            Ok(places) => match self.unconvertible(places, values) {
+                None => (self.record(places, values), self.route(values)),
+                Some((original, reason)) => (self.record(places, &original), Err(reason)),
+            },
             Err(reason) => (self.whole_row(values), Err(reason.clone())),
         };
         match topic {
@@ -78,10 +81,26 @@ impl<'a> RowMapper<'a> {
 
     /// These columns as a row of SQL's VALUES. `None` if one is missing.
     pub fn literals(&self, values: &ColumnValues, names: &[&str]) -> Option<String> {
-        let literal =
-            |name: &&str| Some(escape_literal(str::from_utf8(self.value_of(values, name)?).ok()?));
+        let literal = |name: &&str| self.value_of(values, name).map(literal_of);
         let literals: Vec<String> = names.iter().map(literal).collect::<Option<_>>()?;
         Some(format!("({})", literals.join(",")))
+    }
+
+    /// If a value of the record has no equivalent in UTF-8: the row with the database's bytes for such values, and the reason.
+    fn unconvertible(
+        &self,
+        places: &ColumnPlaces,
+        values: &ColumnValues,
+    ) -> Option<(ColumnValues, String)> {
+        let charset = self.options.database.charset()?;
+        let original = |place: usize| charset.unconvertible(values[place].as_ref()?);
+        let headers = places.headers.iter().map(|(_, place)| *place);
+        let mut used = [places.key, places.payload].into_iter().chain(headers);
+        let column = &self.columns[used.find(|place| original(*place).is_some())?].name;
+        let row = (0..values.len()).map(|place| original(place).or_else(|| values[place].clone()));
+        let encoding = &charset.name;
+        let reason = format!("column {column} has a character of {encoding} that UTF-8 lacks");
+        Some((row.collect(), reason))
     }
 
     fn record(&self, places: &ColumnPlaces, values: &ColumnValues) -> Record {
@@ -206,6 +225,14 @@ pub(crate) fn row_name(record: &Record) -> String {
         Some((_, Some(id))) => format!("the row with id {}", shown(id)),
         _ => "a row without an id".to_owned(),
     }
+}
+
+/// A value as SQL. A database without an encoding may hold bytes that are no UTF-8.
+fn literal_of(value: &[u8]) -> String {
+    str::from_utf8(value).map(escape_literal).unwrap_or_else(|_| {
+        let escapes: Vec<String> = value.iter().map(|byte| format!("\\x{byte:02x}")).collect();
+        format!("E'{}'", escapes.concat())
+    })
 }
 
 /// The beginning of a value, for a message.

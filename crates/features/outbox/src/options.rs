@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_model::TopicName;
 
 use crate::error::{OutboxError, OutboxResult};
+use crate::existing::extend_digest;
 use crate::limits::{BATCH_BYTES_MAX, NAME_BYTES_MAX};
 use crate::postgres::DatabaseAddress;
 
@@ -22,14 +23,14 @@ pub struct RelayOptions {
     pub slot: Option<String>,
     /// The publication. `None`: `ottla_<name>`.
     pub publication: Option<String>,
-    /// A revision of the publication, as an error names it, whose changes have hidden no row.
+    /// Revisions of the publication or the partitions, as an error names them, whose changes are accepted. Commas part them.
     pub accepted_publication: Option<String>,
     /// The topic of each row.
     pub topic: TopicTemplate,
     /// The columns of a record.
     pub columns: OutboxColumns,
-    /// The fate of the rows that are older than the slot.
-    pub existing_rows: ExistingRows,
+    /// The fate of the rows that are older than the slot. `None`: they are relayed, unless the slot is adopted.
+    pub existing_rows: Option<ExistingRows>,
     /// Whether a new source continues a slot that exists.
     pub adopts_slot: bool,
     /// Whether relayed rows are deleted.
@@ -121,11 +122,28 @@ impl FromStr for TopicTemplate {
     }
 }
 
+impl TopicTemplate {
+    /// A hash that tells it from other templates. It is stored.
+    pub(crate) fn digest(&self) -> u64 {
+        let parts = self.texts.iter().chain(&self.columns);
+        parts.fold(0, |digest, part| extend_digest(digest, part.as_bytes()))
+    }
+}
+
 impl RelayOptions {
     /// The topics whose names no row decides.
     pub fn fixed_topics(&self) -> impl Iterator<Item = &str> {
         let topic = self.topic.texts.first().filter(|_| self.topic.columns.is_empty());
         topic.into_iter().chain(&self.dead_letter_topic).map(String::as_str)
+    }
+
+    pub(crate) fn skips_existing(&self) -> bool {
+        self.existing_rows == Some(ExistingRows::Skip)
+    }
+
+    pub(crate) fn accepts(&self, revision: &str) -> bool {
+        let mut accepted = self.accepted_publication.iter().flat_map(|list| list.split(','));
+        accepted.any(|accepted| accepted == revision)
     }
 
     pub(crate) fn slot(&self) -> String {
@@ -186,7 +204,7 @@ impl RelayOptions {
                 payload: "payload".to_owned(),
                 headers: Vec::new(),
             },
-            existing_rows: ExistingRows::Relay,
+            existing_rows: None,
             adopts_slot: false,
             deletes: false,
             dead_letter_topic: None,

@@ -120,7 +120,7 @@ pub(crate) struct RankCursor {
 }
 
 /// The progress through the rows that are older than the slot.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExistingProgress {
     /// The beginning of the slot.
     pub slot_start: Lsn,

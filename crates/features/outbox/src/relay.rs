@@ -7,18 +7,27 @@ use ottla_library::Ottla;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::barrier::StandbyBarrier;
 use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
-use crate::first_start::FirstStart;
+use crate::first_start::{ExistingReader, FirstStart};
 use crate::history::{
     check_origin, check_replay, check_slot, check_timeline, origin_on, read_origin, read_position,
 };
 use crate::limits::{IDLE_INTERVAL, REPORT_TIME_MAX, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STOP_MAX};
+use crate::memo::RelayMemo;
+use crate::monitor::RelayMonitor;
 use crate::options::RelayOptions;
+use crate::partitions::check_partitions;
 use crate::position::{CommitMark, RelayPosition, TableOrigin};
-use crate::postgres::{ConnectionPurpose, DatabaseConnection, connect, escape_identifier};
+use crate::postgres::{
+    ChosenServer, ConnectionPurpose, DatabaseConnection, connect, connect_to_primary,
+    escape_identifier,
+};
+use crate::rivals::{check_new_name, check_own_slot};
 use crate::setup::DatabaseSetup;
 use crate::sink::{RelaySink, patiently};
 use crate::stream::{OpenSlot, until};
+use crate::warnings::warnings_of;
 
 /// Relays the table until `stop` completes. Outages of the database and of the cluster are waited out.
 ///
@@ -27,11 +36,12 @@ use crate::stream::{OpenSlot, until};
 pub async fn run_relay(
     ottla: &Ottla,
     options: &RelayOptions,
+    monitor: &RelayMonitor,
     stop: impl Future<Output = ()>,
 ) -> OutboxResult<()> {
     options.check()?;
     let stopping = watch::Sender::new(false);
-    let mut relay = TableRelay { ottla, options, sink: None, has_connected: false };
+    let mut relay = TableRelay { ottla, options, monitor, sink: None, has_connected: false };
     let mut sessions = pin!(relay.run(&stopping));
     tokio::select! {
         biased;
@@ -49,6 +59,7 @@ pub async fn run_relay(
 struct TableRelay<'a> {
     ottla: &'a Ottla,
     options: &'a RelayOptions,
+    monitor: &'a RelayMonitor,
     /// It outlives a session: opening it again would fence a successor.
     sink: Option<RelaySink<'a>>,
     has_connected: bool,
@@ -61,7 +72,13 @@ impl<'a> TableRelay<'a> {
         let mut reported: Option<Instant> = None;
         loop {
             let session_begin = Instant::now();
-            let Err(error) = Box::pin(self.session(stopping)).await else { return Ok(()) };
+            let error = match Box::pin(self.session(stopping)).await {
+                Ok(()) if *stopping.borrow() => return Ok(()),
+                // The session has paused to release WAL.
+                Ok(()) => continue,
+                Err(error) => error,
+            };
+            self.monitor.note_failure();
             let is_patient = self.has_connected || begin.elapsed() < self.options.start_timeout;
             match error.kind() {
                 OutboxErrorKind::Transient if is_patient => {
@@ -115,18 +132,15 @@ impl<'a> TableRelay<'a> {
             slot = Box::pin(self.open_slot()) => slot?,
         };
         let table = &slot.setup.table.name;
-        tracing::info!(
-            "relaying {table} of {} from {}",
-            self.options.database,
-            slot.start.mark.lsn
-        );
+        tracing::info!("relaying {table} of {} from {}", slot.queries.place(), slot.start.mark.lsn);
+        self.monitor.note_stream();
         let sink = self.sink.as_mut().expect("an open slot has a sink");
         slot.relay(self.ottla, self.options, sink, stopping).await
     }
 
     async fn open_slot(&mut self) -> OutboxResult<OpenSlot> {
         loop {
-            if let Some(slot) = self.connect_to_slot().await? {
+            if let Some(slot) = Box::pin(self.connect_to_slot()).await? {
                 return Ok(slot);
             }
         }
@@ -137,15 +151,20 @@ impl<'a> TableRelay<'a> {
     async fn connect_to_slot(&mut self) -> OutboxResult<Option<OpenSlot>> {
         let ottla = self.ottla;
         let options = self.options;
-        let mut queries = connect(&options.database, ConnectionPurpose::Queries).await?;
+        let ChosenServer { address, mut queries, timeline } =
+            connect_to_primary(&options.database).await?;
+        if timeline == 0 && self.has_connected {
+            return Err(OutboxError::transient(format!("{address} is a standby now")));
+        }
         let setup = DatabaseSetup::inspect(&mut queries, options).await?;
-        let mut replication = connect(&options.database, ConnectionPurpose::Replication).await?;
+        let mut replication = connect(&address, ConnectionPurpose::Replication).await?;
         self.has_connected = true;
         let server = read_origin(&mut replication, &setup).await?;
-        let sink = self.own_source(&server, &setup).await?;
+        let sink = Box::pin(self.own_source(&mut queries, &server, &setup)).await?;
         let stored = sink.position()?;
 
         let setup = take_slot(&mut queries, stored.as_ref(), options).await?;
+        sink.monitor.note_setup(&setup, warnings_of(&setup, options));
         let origin = origin_on(server, &setup);
         if let Some(stored) = &stored {
             check_origin(&stored.origin, &origin, options)?;
@@ -154,16 +173,17 @@ impl<'a> TableRelay<'a> {
         if let Some((stored, slot)) = stored.as_ref().zip(setup.slot.as_ref()) {
             check_replay(&mut queries, stored, &origin, slot.confirmed, options).await?;
         }
+        renew_memo(&mut queries, &setup, sink, options).await?;
+        enable_failover(&mut replication, &setup, options).await?;
+        let barrier = StandbyBarrier::open(&address, options).await?;
         if stored.as_ref().is_none_or(|stored| stored.mark.lsn.0 == 0) {
-            let first = FirstStart {
-                ottla,
+            let reader = ExistingReader {
                 options,
                 setup: &setup,
-                origin,
                 queries: &mut queries,
                 replication: &mut replication,
-                sink,
             };
+            let first = FirstStart { ottla, origin, reader, barrier: &barrier, sink };
             Box::pin(first.complete(stored)).await?;
             // The next connection may need its place among the WAL senders.
             timeout(STOP_MAX, replication.close()).await.map_err(|_| replication.silence())??;
@@ -183,12 +203,13 @@ impl<'a> TableRelay<'a> {
         let mark =
             CommitMark::before(setup.slot.as_ref().map(|slot| slot.confirmed).unwrap_or_default());
         let start = RelayPosition { mark, origin, ..stored };
-        Ok(Some(OpenSlot { queries, replication, setup, start }))
+        Ok(Some(OpenSlot { queries, replication, barrier, setup, start }))
     }
 
     /// Opens the source, or checks that it is still this relay's.
     async fn own_source(
         &mut self,
+        queries: &mut DatabaseConnection,
         origin: &TableOrigin,
         setup: &DatabaseSetup,
     ) -> OutboxResult<&mut RelaySink<'a>> {
@@ -200,19 +221,56 @@ impl<'a> TableRelay<'a> {
             }
             None => {
                 // A relay with wrong flags must not fence the one with the right ones.
-                let stored =
-                    patiently(async || self.ottla.source_position(&options.name).await).await?;
-                if let Some(stored) = read_position(stored.as_ref(), options)? {
+                let source =
+                    patiently(async || self.ottla.describe_source(&options.name).await).await?;
+                let position = source.as_ref().and_then(|source| source.position.as_ref());
+                if let Some(stored) = read_position(position, options)? {
                     check_origin(&stored.origin, origin, options)?;
                     if setup.slot.is_none() {
                         check_slot(Some(&stored), setup, options)?;
                     }
+                    let memo = source.and_then(|source| RelayMemo::decode(&source.note));
+                    check_own_slot(&stored, memo.as_ref(), setup, options)?;
+                } else {
+                    check_slot(None, setup, options)?;
+                    check_new_name(self.ottla, queries, setup, origin, options).await?;
                 }
-                RelaySink::open(self.ottla, options).await?
+                RelaySink::open(self.ottla, options, self.monitor).await?
             }
         };
         Ok(self.sink.insert(sink))
     }
+}
+
+/// Checks the partitions against the memo, and leaves the new memo for the next append.
+async fn renew_memo(
+    queries: &mut DatabaseConnection,
+    setup: &DatabaseSetup,
+    sink: &RelaySink<'_>,
+    options: &RelayOptions,
+) -> OutboxResult<()> {
+    // Before the first row, the copy of the table still takes whatever the partitions have.
+    let has_begun = sink.position()?.is_some_and(|stored| !stored.is_before_slot());
+    let earlier = sink.sighting.borrow().memo.clone().filter(|_| has_begun);
+    let memo = check_partitions(queries, &setup.table, earlier.as_ref(), options).await?;
+    sink.sighting.send_modify(|sighting| sighting.memo = Some(memo));
+    Ok(())
+}
+
+/// Lets standbys copy a slot that an earlier release, an earlier PostgreSQL or another program has created.
+async fn enable_failover(
+    replication: &mut DatabaseConnection,
+    setup: &DatabaseSetup,
+    options: &RelayOptions,
+) -> OutboxResult<()> {
+    if setup.server.has_failover_slots()
+        && setup.slot.as_ref().is_some_and(|slot| !slot.is_failover)
+    {
+        let slot = options.slot();
+        replication.query(&format!("ALTER_REPLICATION_SLOT \"{slot}\" (FAILOVER true)")).await?;
+        tracing::info!("slot {slot} is a failover slot now");
+    }
+    Ok(())
 }
 
 /// Checks the slot, ends the connection of a fenced predecessor, and creates a missing publication.

@@ -10,6 +10,7 @@ use ottla_library::{OrderedSource, SourcePosition, SourceRecord};
 use tokio::sync::watch;
 
 use crate::mapping::is_dead_letter;
+use crate::memo::RelayMemo;
 use crate::options::RelayOptions;
 use crate::position::{Lsn, RelayPosition, ends_row};
 
@@ -18,20 +19,22 @@ use crate::position::{Lsn, RelayPosition, ends_row};
 pub(crate) struct DatabaseSighting {
     /// `None` while the database does not answer.
     pub wal_end: Option<Lsn>,
-    /// The error that has ended the last session.
+    /// The error that has ended the last session, or the reason why this one waits.
     pub failure: Option<String>,
+    /// `None` before the first inspection.
+    pub memo: Option<RelayMemo>,
 }
 
 pub(crate) type SharedSighting = Arc<watch::Sender<DatabaseSighting>>;
 
-/// Sets the note of the next append, which stores `records` and ends at `position`.
+/// Sets the note of the next append, which stores `records` and ends at `position`. Returns its report.
 pub(crate) fn prepare_report(
     source: &mut OrderedSource,
     options: &RelayOptions,
     sighting: &DatabaseSighting,
     position: Option<&SourcePosition>,
     records: &[SourceRecord],
-) {
+) -> WorkerReport {
     let mut report =
         WorkerReport::continuing(source.note(), source.epoch(), Random::system().u64());
     report.number = report.number.wrapping_add(1);
@@ -59,5 +62,8 @@ pub(crate) fn prepare_report(
     if !records.is_empty() {
         report.progress_time = Some(now);
     }
-    source.set_note(report.encode()).expect("a report is far shorter than a note may be");
+    let memo = sighting.memo.as_ref().map(RelayMemo::encode).unwrap_or_default();
+    let note = [&report.encode()[..], &memo].concat();
+    source.set_note(note).expect("STORED_PARTITIONS_MAX keeps a note short enough");
+    report
 }

@@ -1,96 +1,22 @@
 //! The database's set-up as one query finds it, and its faults.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
 use crate::error::{OutboxError, OutboxResult};
 use crate::options::RelayOptions;
 use crate::position::Lsn;
-use crate::postgres::{
-    DatabaseConnection, RELAY_APPLICATION, escape_identifier, escape_literal, text_of,
-};
+use crate::postgres::{DatabaseConnection, RELAY_APPLICATION, escape_identifier, escape_literal};
 
 /// The first version in which one backend can wait for the end of another.
 const VERSION_MIN: u32 = 140_000;
 
-/// It reads the table `given`, and only catalogs that every role may read. `to_jsonb` reaches columns that older versions lack,
-/// and `pg_depend` the schemas of a publication.
-///
-/// `SET LOGGED` gives a table a new TOAST table, which `TRUNCATE`, `CLUSTER` and `VACUUM FULL` keep. Without one, only the
-/// file shows a rewrite. A table that a publication names itself cannot be unlogged.
-const FACTS: &str = "
-SELECT json_build_object(
-  'server', json_build_object(
-    'version', current_setting('server_version_num')::int,
-    'wal_level', current_setting('wal_level'),
-    'wal_senders_max', current_setting('max_wal_senders')::int,
-    'free_slots', current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots),
-    'is_standby', pg_is_in_recovery(),
-    'wal_end', CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END,
-    'is_read_only', current_setting('default_transaction_read_only')::bool,
-    'sender_timeout_ms', (SELECT setting::bigint FROM pg_settings WHERE name = 'wal_sender_timeout'),
-    'database', (SELECT oid::bigint FROM pg_database WHERE datname = current_database()),
-    'user', quote_ident(current_user)),
-  'table', (SELECT json_build_object(
-      'oid', c.oid::bigint,
-      'name', format('%I.%I', n.nspname, c.relname),
-      'is_table', c.relkind IN ('r', 'p'),
-      'is_partitioned', c.relkind = 'p',
-      'is_logged', c.relpersistence = 'p' AND NOT EXISTS (
-        SELECT FROM pg_partition_tree(c.oid) tree JOIN pg_class part ON part.oid = tree.relid
-        WHERE part.relpersistence <> 'p' OR part.relkind = 'f'),
-      'has_heirs', c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
-      'has_row_security', row_security_active(c.oid),
-      'may_select', has_table_privilege(c.oid, 'SELECT'),
-      'may_delete', has_table_privilege(c.oid, 'DELETE'),
-      'may_publish', pg_has_role(c.relowner, 'USAGE') AND has_database_privilege(current_database(), 'CREATE'),
-      'columns', (SELECT coalesce(json_agg(json_build_object(
-          'name', attname,
-          'type_oid', (SELECT CASE WHEN t.typoutput = 'byteaout'::regproc THEN 'bytea'::regtype::oid ELSE t.oid END::bigint
-            FROM pg_type t WHERE t.oid = atttypid),
-          'type_name', format_type(atttypid, atttypmod),
-          'is_key', EXISTS (SELECT FROM pg_constraint
-            WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey))) ORDER BY attnum), '[]')
-        FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''))
-    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = given.relation),
-  'publication', (SELECT json_build_object(
-      'has_inserts', p.pubinsert,
-      'versions', concat_ws(' ', p.oid, p.xmin, (
-        WITH lineage AS (SELECT given.relation AS member UNION SELECT relid::oid FROM pg_partition_ancestors(given.relation))
-        SELECT string_agg(version, ' ' ORDER BY version COLLATE \"C\") FROM (
-          SELECT concat(r.oid, ':', r.xmin) FROM pg_publication_rel r JOIN lineage ON r.prrelid = member WHERE r.prpubid = p.oid
-          UNION ALL SELECT i.xmin::text FROM pg_inherits i JOIN lineage ON i.inhrelid = member
-          UNION ALL SELECT concat(listed.objid, ':', home.xmin) FROM pg_depend listing
-            JOIN pg_depend listed ON listed.classid = listing.classid AND listed.objid = listing.objid
-            JOIN pg_depend home ON home.refclassid = listed.refclassid AND home.refobjid = listed.refobjid
-            JOIN lineage ON home.classid = 'pg_class'::regclass AND home.objid = member
-            WHERE listing.refclassid = 'pg_publication'::regclass AND listing.refobjid = p.oid
-              AND listed.refclassid = 'pg_namespace'::regclass) versions (version))),
-      'rewritten', coalesce((SELECT made::text::bigint FROM (
-          SELECT coalesce(toast.xmin, CASE WHEN part.relfilenode <> part.oid THEN part.xmin END), parent.xmin
-          FROM pg_class part LEFT JOIN pg_inherits parent ON parent.inhrelid = part.oid
-          LEFT JOIN pg_depend toast ON toast.classid = 'pg_class'::regclass AND toast.objid = part.reltoastrelid
-          WHERE part.relkind = 'r'
-            AND part.oid IN (SELECT given.relation UNION SELECT relid::oid FROM pg_partition_tree(given.relation))
-            AND NOT EXISTS (SELECT FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = part.oid)
-        ) parts (made, attached)
-        WHERE age(made) >= 0 AND (attached IS NULL OR age(attached) NOT BETWEEN 0 AND age(made))
-        ORDER BY age(made) LIMIT 1), 0),
-      'entry', (SELECT to_jsonb(t) FROM pg_publication_tables t
-        JOIN pg_namespace n ON n.nspname = t.schemaname
-        JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
-        WHERE t.pubname = p.pubname AND c.oid = given.relation))
-    FROM pg_publication p WHERE p.pubname = given.publication),
-  'slot', (SELECT json_build_object(
-      'is_suitable', coalesce(s.plugin = 'pgoutput' AND s.database = current_database(), false),
-      'is_invalid', coalesce(s.wal_status = 'lost', false) OR to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL,
-      'confirmed', coalesce(s.confirmed_flush_lsn - '0/0', 0),
-      'restart', s.restart_lsn - '0/0',
-      'room_bytes', s.safe_wal_size,
-      'reader', s.active_pid,
-      'is_read_by_relay', EXISTS (SELECT FROM pg_stat_activity
-        WHERE pid = s.active_pid AND application_name = given.application))
-    FROM pg_replication_slots s WHERE s.slot_name = given.slot))
-FROM given";
+/// The first version that copies slots to its standbys.
+const FAILOVER_VERSION_MIN: u32 = 170_000;
+
+/// The query that finds the set-up.
+const FACTS: &str = include_str!("setup.sql");
 
 /// The result of [`FACTS`].
 #[derive(Debug, Deserialize)]
@@ -126,6 +52,33 @@ pub(crate) struct ServerFacts {
     pub database: u32,
     /// As SQL spells it.
     pub user: String,
+    /// The logical slots of the database, each with whether a process reads it.
+    pub slots: BTreeMap<String, bool>,
+    pub replicas: ReplicaFacts,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct ReplicaFacts {
+    /// Whether a physical slot or a physical WAL sender exists.
+    pub has_standby: bool,
+    /// `synchronous_standby_names`.
+    pub synchronous_names: String,
+    /// Whether this role may call the function with which a relay waits for those standbys.
+    may_emit: bool,
+    /// Whether `synchronized_standby_slots` has a slot.
+    pub has_synchronized_slots: bool,
+    /// The slots of that setting which are missing or inactive.
+    pub absent_slots: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct PartitioningFacts {
+    /// The columns that decide a row's partition, at any level.
+    pub key: Vec<String>,
+    /// Whether the WAL has the id of a row that is deleted from any present partition.
+    pub identifies_rows: bool,
+    /// Whether the parent's primary key has the id, which gives future partitions that property too.
+    has_id_in_key: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -134,7 +87,7 @@ pub(crate) struct TableFacts {
     /// With its schema, as SQL spells it.
     pub name: String,
     is_table: bool,
-    is_partitioned: bool,
+    pub partitioning: Option<PartitioningFacts>,
     is_logged: bool,
     has_heirs: bool,
     /// Whether policies apply to this role.
@@ -159,6 +112,7 @@ pub(crate) struct ColumnFacts {
 #[derive(Debug, Deserialize)]
 pub(crate) struct PublicationFacts {
     has_inserts: bool,
+    pub has_deletions: bool,
     /// The `xmin` of each catalog row that decides whether the table is published. A change that is undone leaves another.
     pub versions: String,
     /// The last transaction that may have ended an unlogged time of the table or a partition; 0 for none.
@@ -177,6 +131,8 @@ struct PublicationEntry {
 pub(crate) struct SlotFacts {
     is_suitable: bool,
     is_invalid: bool,
+    /// Whether standbys copy it.
+    pub is_failover: bool,
     pub confirmed: Lsn,
     /// The oldest WAL that it retains.
     restart: Option<Lsn>,
@@ -192,9 +148,23 @@ impl TableFacts {
         self.columns.iter().filter(|column| column.is_key)
     }
 
+    /// Empty without partitions.
+    pub fn partition_key(&self) -> &[String] {
+        self.partitioning.as_ref().map_or(&[], |partitioning| &partitioning.key)
+    }
+
+    /// Whether published deletions would show its row moves. Without a replica identity, they would make each DELETE fail.
+    pub fn can_show_moves(&self) -> bool {
+        self.partitioning.as_ref().is_some_and(|found| found.identifies_rows && found.has_id_in_key)
+    }
+
+    pub fn is_readable(&self) -> bool {
+        self.may_select && !self.has_row_security
+    }
+
     /// Its name after `FROM`. That excludes a table which has begun to inherit from it, and whose rows are not relayed.
     pub fn own_rows(&self) -> String {
-        if self.is_partitioned { self.name.clone() } else { format!("ONLY {}", self.name) }
+        if self.partitioning.is_some() { self.name.clone() } else { format!("ONLY {}", self.name) }
     }
 
     /// The reasons why a role cannot read all its rows, each with its remedy.
@@ -230,12 +200,13 @@ impl TableFacts {
         )
     }
 
-    /// The statement that creates a publication of its inserts.
+    /// The statement that creates a publication of its inserts, and of the deletions that show row moves.
     pub fn publish(&self, publication: &str) -> String {
         format!(
-            "CREATE PUBLICATION {} FOR TABLE {} WITH (publish = 'insert', publish_via_partition_root = true)",
+            "CREATE PUBLICATION {} FOR TABLE {} WITH (publish = '{}', publish_via_partition_root = true)",
             escape_identifier(publication),
-            self.name
+            self.name,
+            if self.can_show_moves() { "insert, delete" } else { "insert" }
         )
     }
 }
@@ -248,19 +219,19 @@ impl DatabaseSetup {
     ) -> OutboxResult<Self> {
         let sql = format!(
             "WITH given AS (SELECT to_regclass({})::oid AS relation, {}::name AS publication, \
-             {}::name AS slot, {}::text AS application) {FACTS}",
+             {}::name AS slot, {}::text AS application, {}::name AS id_column)\n{FACTS}",
             escape_literal(&options.table),
             escape_literal(&options.publication()),
             escape_literal(&options.slot()),
             escape_literal(RELAY_APPLICATION),
+            escape_literal(&options.columns.id),
         );
-        let rows = connection.query(&sql).await.map_err(|error| match error.sql_state() {
-            "42602" | "42601" | "0A000" => error.with_advice("check the spelling of --table"),
-            "42703" | "42883" => error.with_advice("the relay needs PostgreSQL 14 or newer"),
-            _ => error,
-        })?;
-        let found: FoundFacts = serde_json::from_str(&text_of::<String>(&rows, 0)?)
-            .map_err(|error| OutboxError::malformed(&format!("catalog ({error})")))?;
+        let found: FoundFacts =
+            connection.json(&sql).await.map_err(|error| match error.sql_state() {
+                "42602" | "42601" | "0A000" => error.with_advice("check the spelling of --table"),
+                "42703" | "42883" => error.with_advice("the relay needs PostgreSQL 14 or newer"),
+                _ => error,
+            })?;
         let mut faults = found.server.faults();
         faults.extend(found.slot_fault(options));
         faults.extend(found.write_fault(options));
@@ -281,6 +252,12 @@ impl DatabaseSetup {
         }
     }
 
+    /// Whether each read of the slot waits for a standby that is gone.
+    pub fn is_held_back(&self) -> bool {
+        self.slot.as_ref().is_some_and(|slot| slot.is_failover)
+            && !self.server.replicas.absent_slots.is_empty()
+    }
+
     /// The bytes of WAL that the server keeps for the slot.
     pub fn retained_bytes(&self) -> Option<u64> {
         Some(self.server.wal_end.0.saturating_sub(self.slot.as_ref()?.restart?.0))
@@ -288,6 +265,10 @@ impl DatabaseSetup {
 }
 
 impl ServerFacts {
+    pub fn has_failover_slots(&self) -> bool {
+        self.version >= FAILOVER_VERSION_MIN
+    }
+
     fn faults(&self) -> Vec<String> {
         let restart = "and restart PostgreSQL";
         let mut faults = Vec::new();
@@ -305,6 +286,13 @@ impl ServerFacts {
         }
         if self.wal_senders_max == 0 {
             faults.push(format!("max_wal_senders is 0; raise it, {restart}"));
+        }
+        if !self.replicas.synchronous_names.is_empty() && !self.replicas.may_emit {
+            faults.push(format!(
+                "the wait for the synchronous standbys lacks a right; grant {} EXECUTE on the \
+                 functions pg_logical_emit_message",
+                self.user
+            ));
         }
         faults
     }

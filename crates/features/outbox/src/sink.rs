@@ -7,14 +7,17 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use ottla_env::delay;
+use ottla_library::owned::WorkerReport;
 use ottla_library::{ErrorKind, OrderedSource, Ottla, SourcePosition, SourceRecord};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 use crate::history::read_position;
 use crate::kept_wal::KeptWal;
 use crate::limits::{QUOTA_DIVISOR, RETRY_PAUSE_MAX, UNTHROTTLED_APPEND_MAX, WAIT_NOTICE_INTERVAL};
+use crate::memo::RelayMemo;
+use crate::monitor::RelayMonitor;
 use crate::options::RelayOptions;
 use crate::position::{CommitMark, RelayPosition, ends_row, step_behind};
 use crate::refusals::{RefusalReasons, UnsentRows};
@@ -24,6 +27,7 @@ use crate::report::{DatabaseSighting, SharedSighting, prepare_report};
 pub(crate) struct RelaySink<'a> {
     ottla: &'a Ottla,
     options: &'a RelayOptions,
+    pub monitor: &'a RelayMonitor,
     source: OrderedSource,
     /// The position of the last append that has returned. A cancelled one may have passed it.
     stored: Option<SourcePosition>,
@@ -37,15 +41,22 @@ pub(crate) struct RelaySink<'a> {
 
 impl<'a> RelaySink<'a> {
     /// Fences the previous relay.
-    pub async fn open(ottla: &'a Ottla, options: &'a RelayOptions) -> OutboxResult<Self> {
+    pub async fn open(
+        ottla: &'a Ottla,
+        options: &'a RelayOptions,
+        monitor: &'a RelayMonitor,
+    ) -> OutboxResult<Self> {
         let source = patiently(async || ottla.open_source(&options.name).await).await?;
+        let memo = RelayMemo::decode(source.note());
+        let sighting = DatabaseSighting { memo, ..DatabaseSighting::default() };
         Ok(Self {
+            monitor,
             ottla,
             options,
             stored: source.position().cloned(),
             source,
             records_max: usize::MAX,
-            sighting: SharedSighting::default(),
+            sighting: Arc::new(watch::Sender::new(sighting)),
             kept_wal: Arc::new(Mutex::new(KeptWal::new(options.kept_wal_time))),
         })
     }
@@ -67,8 +78,10 @@ impl<'a> RelaySink<'a> {
 
     /// Stores the error that has ended a session.
     pub async fn report_failure(&mut self, error: &OutboxError) -> OutboxResult<()> {
-        self.sighting
-            .send_replace(DatabaseSighting { wal_end: None, failure: Some(error.to_string()) });
+        self.sighting.send_modify(|sighting| {
+            sighting.wal_end = None;
+            sighting.failure = Some(error.to_string());
+        });
         self.resume().await?;
         self.report().await
     }
@@ -81,9 +94,10 @@ impl<'a> RelaySink<'a> {
     /// Moves the position without a record.
     pub async fn advance(&mut self, position: &RelayPosition) -> OutboxResult<()> {
         let position = position.encode();
-        self.prepare_report(Some(&position), &[]);
+        let report = self.prepare_report(Some(&position), &[]);
         patiently(async || self.source.advance(position.clone()).await).await?;
         self.stored = Some(position);
+        self.monitor.note_report(report);
         Ok(())
     }
 
@@ -160,15 +174,20 @@ impl<'a> RelaySink<'a> {
         reasons
     }
 
-    fn prepare_report(&mut self, position: Option<&SourcePosition>, records: &[SourceRecord]) {
+    fn prepare_report(
+        &mut self,
+        position: Option<&SourcePosition>,
+        records: &[SourceRecord],
+    ) -> WorkerReport {
         let sighting = self.sighting.borrow().clone();
         let position = position.or(self.stored.as_ref());
-        prepare_report(&mut self.source, self.options, &sighting, position, records);
+        prepare_report(&mut self.source, self.options, &sighting, position, records)
     }
 
     async fn try_append(&mut self, records: &[SourceRecord]) -> ottla_library::Result<()> {
-        self.prepare_report(records.last().map(|last| &last.position), records);
+        let report = self.prepare_report(records.last().map(|last| &last.position), records);
         patiently(async || self.source.append_if(self.stored.as_ref(), records).await).await?;
+        self.monitor.note_report(report);
         if let Some(last) = records.last() {
             self.stored = Some(last.position.clone());
         }

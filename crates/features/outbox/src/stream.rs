@@ -1,33 +1,34 @@
 //! One session on a slot. Four loops share a thread:
 //!
 //! * The receiver decodes rows while the last ones are appended, and keeps the connection alive while Ottla is away.
-//! * The appender stores all decoded rows at once.
+//! * The appender stores all decoded rows at once, when the standbys have them.
 //! * The confirmer waits for the archive, deletes rows, and releases WAL.
 //! * The inspector notices a table that has left its publication, and measures the end of the WAL.
 //!
-//! An error of one cancels the others, at any point. A stop passes through the first three in order.
+//! An error of one cancels the others, at any point. A stop passes through all four in order, and so does the pause in
+//! which a relay that could count as a standby releases WAL.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{Clock, delay};
+use ottla_env::delay;
 use ottla_library::Ottla;
-use ottla_model::human_bytes;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use crate::barrier::{StandbyBarrier, lists_relay};
 use crate::decoder::{DecodedRows, DeletionKeys, SlotDecoder};
 use crate::error::OutboxResult;
-use crate::history::{check_origin, origin_on};
+use crate::feedback::{SlotFeedback, receipt};
+use crate::inspector::SessionInspector;
 use crate::kept_wal::KeptWal;
 use crate::limits::{
-    CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, RETAINED_WARNING_BYTES,
-    SILENCE_MIN, STATUS_INTERVAL_MAX, UNDELETED_BYTES_MAX,
+    CONFIRM_PAUSE, DELETE_ROWS_MAX, IDLE_INTERVAL, INSPECT_INTERVAL, PAUSE_INTERVAL, SILENCE_MIN,
+    STATUS_INTERVAL_MAX, UNDELETED_BYTES_MAX,
 };
 use crate::options::RelayOptions;
-use crate::position::{CommitMark, Lsn, RelayPosition, TableOrigin};
-use crate::postgres::{DatabaseConnection, SlotMessage, standby_status};
-use crate::report::{DatabaseSighting, SharedSighting};
+use crate::position::{CommitMark, Lsn, RelayPosition};
+use crate::postgres::{DatabaseConnection, SlotMessage, escape_literal};
 use crate::setup::DatabaseSetup;
 use crate::sink::{RelaySink, until_archived};
 
@@ -35,6 +36,7 @@ use crate::sink::{RelaySink, until_archived};
 pub(crate) struct OpenSlot {
     pub queries: DatabaseConnection,
     pub replication: DatabaseConnection,
+    pub barrier: StandbyBarrier,
     pub setup: DatabaseSetup,
     /// The position at which the stream begins. It may precede the stored one.
     pub start: RelayPosition,
@@ -60,17 +62,18 @@ struct SlotSession<'a> {
     ottla: &'a Ottla,
     options: &'a RelayOptions,
     setup: DatabaseSetup,
-    origin: TableOrigin,
     queries: Mutex<DatabaseConnection>,
+    barrier: StandbyBarrier,
+    /// `synchronous_standby_names`, as last seen.
+    standby_names: watch::Sender<String>,
     decoded: watch::Sender<DecodedRows>,
     appended: watch::Sender<UnconfirmedRows>,
     released: watch::Sender<ReleasedWal>,
-    sighting: SharedSighting,
     kept_wal: Arc<Mutex<KeptWal>>,
 }
 
 impl OpenSlot {
-    /// Relays rows until an error, or until the rows before a stop are confirmed.
+    /// Relays rows until an error, or until the rows before a stop or a pause are confirmed.
     pub async fn relay(
         mut self,
         ottla: &Ottla,
@@ -78,31 +81,47 @@ impl OpenSlot {
         sink: &mut RelaySink<'_>,
         stopping: &watch::Sender<bool>,
     ) -> OutboxResult<()> {
-        sink.sighting.send_replace(DatabaseSighting {
-            wal_end: Some(self.setup.server.wal_end),
-            failure: None,
+        sink.sighting.send_modify(|sighting| {
+            sighting.wal_end = Some(self.setup.server.wal_end);
+            sighting.failure = None;
         });
+        let origin = self.start.origin;
         let stored = sink.mark()?;
         let start = self.start.mark;
         let session = SlotSession {
             ottla,
             options,
+            standby_names: watch::Sender::new(self.setup.server.replicas.synchronous_names.clone()),
             setup: self.setup,
-            origin: self.start.origin,
+            barrier: self.barrier,
             queries: Mutex::new(self.queries),
             decoded: watch::Sender::new(DecodedRows { end: self.start, ..DecodedRows::default() }),
             appended: watch::Sender::default(),
             released: watch::Sender::default(),
-            sighting: Arc::clone(&sink.sighting),
             kept_wal: Arc::clone(&sink.kept_wal),
         };
+        let sighting = Arc::clone(&sink.sighting);
+        let inspector = SessionInspector {
+            options,
+            origin,
+            queries: &session.queries,
+            sighting: &sighting,
+            monitor: sink.monitor,
+            warned_bytes: 0,
+        };
+        let mut feedback = SlotFeedback::new(start.lsn);
         tokio::try_join!(
-            session.receive(&mut self.replication, stored, stopping),
+            session.receive(&mut self.replication, stored, &mut feedback, stopping),
             Box::pin(session.append(sink)),
             Box::pin(session.confirm(start)),
-            session.inspect(stopping),
-        )
-        .map(drop)
+            Box::pin(session.inspect(inspector)),
+        )?;
+        if let Some(end) = feedback.withheld() {
+            let slot = escape_literal(&options.slot());
+            let advance = format!("SELECT pg_replication_slot_advance({slot}, '{end}')");
+            session.queries.lock().await.long_query(&advance).await?;
+        }
+        Ok(())
     }
 }
 
@@ -111,11 +130,13 @@ impl SlotSession<'_> {
         &self,
         connection: &mut DatabaseConnection,
         stored: CommitMark,
+        feedback: &mut SlotFeedback,
         stopping: &watch::Sender<bool>,
     ) -> OutboxResult<()> {
         let keys = self.setup.table.key_columns().map(|column| column.name.as_str());
         let keys = self.options.deletes.then(|| keys.collect());
-        let mut decoder = SlotDecoder::new(self.options, keys, stored);
+        let mut decoder =
+            SlotDecoder::new(self.options, keys, stored, self.setup.table.partition_key());
         let sender_timeout = match self.setup.server.sender_timeout_ms {
             0 => 10 * SILENCE_MIN,
             milliseconds => Duration::from_millis(milliseconds),
@@ -124,7 +145,8 @@ impl SlotSession<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut released = self.released.subscribe();
         let mut kept = self.kept_wal.lock().await;
-        let mut heard = Instant::now();
+        let begin = Instant::now();
+        let mut heard = begin;
         let has_room = |rows: &DecodedRows| {
             rows.bytes < self.options.batch_bytes && rows.fault.is_none() && !rows.is_last
         };
@@ -140,7 +162,7 @@ impl SlotSession<'_> {
                 }
                 _ = released.changed() => {
                     let wal = *released.borrow_and_update();
-                    self.report(connection, kept.release(wal.end), false).await?;
+                    self.report(connection, feedback, kept.release(wal.end), false).await?;
                     if wal.is_last {
                         return connection.close().await;
                     }
@@ -150,7 +172,10 @@ impl SlotSession<'_> {
                         return Err(connection.silence());
                     }
                     let end = kept.release(released.borrow().end);
-                    self.report(connection, end, is_reading).await?;
+                    self.report(connection, feedback, end, is_reading).await?;
+                    if feedback.withheld().is_some() && begin.elapsed() >= PAUSE_INTERVAL {
+                        self.decoded.send_modify(|rows| rows.is_last = true);
+                    }
                 }
                 () = until(&self.decoded, has_room), if !is_reading => {}
                 filled = connection.fill(), if is_reading => {
@@ -175,8 +200,7 @@ impl SlotSession<'_> {
     ) -> OutboxResult<()> {
         let mut is_asked = false;
         let mut decode_all = |rows: &mut DecodedRows| -> OutboxResult<()> {
-            while let Some(body) = connection.buffered_copy_data()? {
-                let message = SlotMessage::parse(&body)?;
+            while let Some(message) = connection.buffered_message()? {
                 is_asked |= matches!(message, SlotMessage::Keepalive { wants_reply: true, .. });
                 decoder.decode(message, rows);
             }
@@ -186,8 +210,8 @@ impl SlotSession<'_> {
         self.decoded.send_modify(|rows| outcome = decode_all(rows));
         outcome?;
         if is_asked {
-            // A server that shuts down waits until all WAL is confirmed. Without a confirmation, its receipt suffices.
-            self.report(connection, Lsn(0), false).await?;
+            let received = self.decoded.borrow().end.mark.lsn;
+            connection.send(&receipt(received, false)).await?;
         }
         Ok(())
     }
@@ -195,13 +219,22 @@ impl SlotSession<'_> {
     async fn report(
         &self,
         connection: &mut DatabaseConnection,
-        confirmed: Lsn,
+        feedback: &mut SlotFeedback,
+        released: Lsn,
         wants_reply: bool,
     ) -> OutboxResult<()> {
         let received = self.decoded.borrow().end.mark.lsn;
-        connection
-            .send(&standby_status(received, confirmed, Clock::system().now(), wants_reply))
-            .await
+        let mut messages = feedback.release(released, lists_relay(&self.standby_names.borrow()));
+        messages.extend(receipt(received, wants_reply));
+        connection.send(&messages).await
+    }
+
+    /// Waits until the standbys have the WAL up to a mark.
+    async fn pass_barrier(&self, mark: CommitMark, sink: &mut RelaySink<'_>) -> OutboxResult<()> {
+        if let Some(names) = Box::pin(self.barrier.pass(mark, sink)).await? {
+            self.standby_names.send_replace(names);
+        }
+        Ok(())
     }
 
     async fn append(&self, sink: &mut RelaySink<'_>) -> OutboxResult<()> {
@@ -211,6 +244,7 @@ impl SlotSession<'_> {
             let is_idle = timeout(IDLE_INTERVAL, until(&self.decoded, has_work)).await.is_err();
             let mut rows = DecodedRows::default();
             self.decoded.send_modify(|decoded| rows = decoded.take());
+            self.pass_barrier(rows.end.mark, sink).await?;
             if let Some(last) = rows.records.last_mut() {
                 // The slot can then pass the transaction of this row.
                 last.position = rows.end.encode();
@@ -264,31 +298,22 @@ impl SlotSession<'_> {
             let deleted = self.queries.lock().await.query(&sql).await;
             deleted.map_err(|error| error.with_advice("--delete cannot delete relayed rows"))?;
         }
+        // A standby must not get the slot's new position without these deletions.
+        if !keys.literals.is_empty() && !self.standby_names.borrow().is_empty() {
+            self.barrier.commit().await?;
+        }
         Ok(())
     }
 
-    async fn inspect(&self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
-        let mut warned_bytes = 0;
+    async fn inspect(&self, mut inspector: SessionInspector<'_>) -> OutboxResult<()> {
         loop {
             tokio::select! {
                 biased;
-                () = until(stopping, |is_stopping| *is_stopping) => return Ok(()),
+                () = until(&self.released, |wal| wal.is_last) => return Ok(()),
                 () = delay(INSPECT_INTERVAL) => {}
             }
-            let setup =
-                DatabaseSetup::inspect(&mut *self.queries.lock().await, self.options).await?;
-            check_origin(&self.origin, &origin_on(self.origin, &setup), self.options)?;
-            self.sighting.send_modify(|sighting| sighting.wal_end = Some(setup.server.wal_end));
-            let retained = setup.retained_bytes().unwrap_or(0);
-            warned_bytes = retained.min(warned_bytes);
-            if retained >= warned_bytes + RETAINED_WARNING_BYTES {
-                let slot = self.options.slot();
-                tracing::warn!(
-                    "slot {slot} retains {} of WAL; see `ottla outbox status`",
-                    human_bytes(retained)
-                );
-                warned_bytes = retained;
-            }
+            let setup = Box::pin(inspector.inspect()).await?;
+            self.standby_names.send_replace(setup.server.replicas.synchronous_names);
         }
     }
 }

@@ -4,17 +4,19 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, fs};
 
 use percent_encoding::percent_decode_str;
 
+use super::charset::DatabaseCharset;
 use super::tls::DatabaseTls;
 use crate::error::{OutboxError, OutboxResult};
 use crate::limits::CONNECT_TIMEOUT_DEFAULT;
 
 /// The parameters, each with its variable.
-const PARAMETERS: [(&str, &str); 14] = [
+const PARAMETERS: [(&str, &str); 15] = [
     ("host", "PGHOST"),
     ("port", "PGPORT"),
     ("user", "PGUSER"),
@@ -29,6 +31,7 @@ const PARAMETERS: [(&str, &str); 14] = [
     ("sslkey", "PGSSLKEY"),
     ("sslcrl", "PGSSLCRL"),
     ("channel_binding", "PGCHANNELBINDING"),
+    ("target_session_attrs", "PGTARGETSESSIONATTRS"),
 ];
 
 /// Parameters that other programs need in the same URL, and that change nothing for a relay.
@@ -36,7 +39,7 @@ const IGNORED: [&str; 8] = [
     "application_name",
     "client_encoding",
     "replication",
-    "target_session_attrs",
+    "load_balance_hosts",
     "keepalives",
     "keepalives_idle",
     "keepalives_interval",
@@ -50,6 +53,10 @@ pub(super) type LibpqParameters = BTreeMap<String, String>;
 pub struct DatabaseAddress {
     pub(super) host: String,
     pub(super) port: u16,
+    /// The further hosts, each with its port.
+    others: Vec<(String, u16)>,
+    /// Whether a host whose transactions are read-only by default is passed over.
+    pub(super) needs_writable: bool,
     pub(super) user: String,
     pub(super) database: String,
     password: Option<String>,
@@ -58,10 +65,12 @@ pub struct DatabaseAddress {
     pub(super) options: String,
     pub(super) timeout: Duration,
     pub(super) tls: DatabaseTls,
+    /// The first connection to a database that is not in UTF-8 reads it, for all copies of this address.
+    pub(super) charset: Arc<OnceLock<Arc<DatabaseCharset>>>,
 }
 
 impl DatabaseAddress {
-    /// Reads `postgres://user:password@host:port/database?name=value`, or `name=value` pairs. `variable` gives the
+    /// Reads `postgres://user:password@host:port,host:port/database?name=value`, or `name=value` pairs. `variable` gives the
     /// environment, which supplies what the text lacks.
     ///
     /// # Errors
@@ -76,12 +85,8 @@ impl DatabaseAddress {
                 given.entry(name.to_owned()).or_insert(value);
             }
         }
-        let host = given.remove("host").unwrap_or_else(|| "localhost".to_owned());
-        if host.starts_with(['/', '@']) || host.contains(',') {
-            return Err(invalid("it takes one TCP host, and no Unix socket"));
-        }
-        let port = given.get("port").map_or(Ok(5432), |port| port.parse());
-        let port = port.map_err(|_| invalid("the port is no number up to 65535"))?;
+        let mut others = hosts_of(&given)?;
+        let (host, port) = others.remove(0);
         let user = given.remove("user").or_else(|| variable("USER"));
         let user = user.ok_or_else(|| invalid("it names no user, and PGUSER is not set"))?;
         let seconds = given.get("connect_timeout").map_or(Ok(0), |text| text.parse::<u32>());
@@ -94,6 +99,10 @@ impl DatabaseAddress {
         Ok(Self {
             host,
             port,
+            others,
+            needs_writable: given
+                .get("target_session_attrs")
+                .is_some_and(|kind| kind == "read-write"),
             database: given.remove("dbname").unwrap_or_else(|| user.clone()),
             user,
             password: given.remove("password"),
@@ -101,7 +110,27 @@ impl DatabaseAddress {
             options: given.remove("options").unwrap_or_default(),
             timeout,
             tls: DatabaseTls::of(&given, home.as_deref())?,
+            charset: Arc::default(),
         })
+    }
+
+    pub(crate) fn has_several_hosts(&self) -> bool {
+        !self.others.is_empty()
+    }
+
+    /// An address for each host.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = Self> {
+        let hosts = std::iter::once((self.host.clone(), self.port)).chain(self.others.clone());
+        hosts.map(|(host, port)| Self { host, port, others: Vec::new(), ..self.clone() })
+    }
+
+    pub(crate) fn is_same_host(&self, other: &Self) -> bool {
+        self.host == other.host && self.port == other.port
+    }
+
+    /// The encoding from which the connections convert; `None` if they need not.
+    pub(crate) fn charset(&self) -> Option<&DatabaseCharset> {
+        self.charset.get().map(|charset| &**charset)
     }
 
     /// The password. Its file is read for each login, so it can be renewed.
@@ -133,7 +162,8 @@ impl DatabaseAddress {
 
 impl fmt::Display for DatabaseAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "database {} at {}:{}", self.database, self.host, self.port)
+        write!(f, "database {} at {}:{}", self.database, self.host, self.port)?;
+        self.others.iter().try_for_each(|(host, port)| write!(f, ",{host}:{port}"))
     }
 }
 
@@ -148,6 +178,35 @@ pub(super) fn invalid(reason: &str) -> OutboxError {
         "--database: {reason}; its form is postgres://USER@HOST:PORT/DATABASE?sslmode=verify-full, \
          with special characters as %XX"
     ))
+}
+
+/// At least one host. As in libpq, one port counts for all hosts, and an empty item is the default.
+fn hosts_of(given: &LibpqParameters) -> OutboxResult<Vec<(String, u16)>> {
+    let list = |name: &str, default: &'static str| -> Vec<&str> {
+        let items = given.get(name).map_or("", String::as_str).split(',');
+        items.map(|item| if item.is_empty() { default } else { item }).collect()
+    };
+    let hosts = list("host", "localhost");
+    let ports = list("port", "5432");
+    if ports.len() != 1 && ports.len() != hosts.len() {
+        return Err(invalid("it takes one port, or one for each host"));
+    }
+    let server = |(host, port): (&&str, &&str)| {
+        if host.starts_with(['/', '@']) {
+            return Err(invalid("it takes TCP hosts, and no Unix socket"));
+        }
+        let port = port.parse().map_err(|_| invalid("the port is no number up to 65535"))?;
+        Ok(((*host).to_owned(), port))
+    };
+    hosts.iter().zip(ports.iter().cycle()).map(server).collect()
+}
+
+/// Splits `host:port` or `[host]:port`. The port may be missing.
+fn split_port(server: &str) -> (&str, &str) {
+    match server.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, rest)) => (host, rest.strip_prefix(':').unwrap_or(rest)),
+        None => server.rsplit_once(':').unwrap_or((server, "")),
+    }
 }
 
 fn check_names(given: &LibpqParameters) -> OutboxResult<()> {
@@ -165,16 +224,16 @@ fn of_url(url: &str) -> OutboxResult<LibpqParameters> {
     let (rest, query) = url.split_once('?').unwrap_or((url, ""));
     let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
-    let (host, port) = match server.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((host, rest)) => (host, rest.strip_prefix(':').unwrap_or(rest)),
-        None => server.rsplit_once(':').unwrap_or((server, "")),
-    };
+    let (servers, database) = rest.split_once('/').unwrap_or((rest, ""));
+    let (hosts, ports): (Vec<&str>, Vec<&str>) = servers.split(',').map(split_port).unzip();
+    let host = hosts.join(",");
+    // Without any port, PGPORT counts.
+    let port = if ports.concat().is_empty() { String::new() } else { ports.join(",") };
     let mut pairs = vec![
         ("user", user),
         ("password", password),
-        ("host", host),
-        ("port", port),
+        ("host", host.as_str()),
+        ("port", port.as_str()),
         ("dbname", database),
     ];
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -229,6 +288,9 @@ mod tests {
             ("", "relay:inherited database relay at localhost:6000"),
             ("postgres://a:p%40/@x@db:1/shop", "a:p@/@x database shop at db:1"),
             ("postgresql://[::1]:2?dbname=a%20b", "relay:inherited database a b at ::1:2"),
+            ("postgres://a:1,[::1],c:3/d", "relay:inherited database d at a:1,::1:5432,c:3"),
+            ("postgres://a,b/d", "relay:inherited database d at a:6000,b:6000"),
+            ("host=a,b port=1,2 dbname=d", "relay:inherited database d at a:1,b:2"),
             (r"host = db password='a \' b' user=c", "c:a ' b database c at db:6000"),
         ] {
             let address = parse(text).unwrap();
@@ -244,7 +306,7 @@ mod tests {
             "postgres://a:1?secret@db/shop?sslmode=require",
             "postgres://a:secret/shop",
             "postgres://a:secret@db/shop?sslmode=secret",
-            "postgres://a:secret@one,two/shop",
+            "postgres://a:secret@one,two/shop?port=1,2,3",
             "mysql://a:secret@db/shop?a=b",
             "password='secret",
         ] {

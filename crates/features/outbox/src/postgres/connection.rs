@@ -2,19 +2,23 @@
 
 use std::io;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_env::net::Socket;
 use postgres_protocol::message::frontend;
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::messages::{ColumnValues, data_row, server_error};
+use super::charset::DatabaseCharset;
+use super::messages::{ColumnValues, SlotMessage, data_row, grave_warning, server_error};
 use crate::error::{OutboxError, OutboxResult};
 use crate::limits::{
     LOGIN_MESSAGE_BYTES_MAX, LONG_QUERY_TIMEOUT, MESSAGE_BYTES_MAX, QUERY_TIMEOUT, READ_BYTES,
 };
+use crate::mapping::of_hex;
 
 /// The tag and the length of a message.
 const HEAD_BYTES: usize = 5;
@@ -32,11 +36,19 @@ pub(crate) struct DatabaseConnection {
     /// The address, for errors.
     place: String,
     message_bytes_max: usize,
+    /// The encoding on the wire, if that is not UTF-8. Callers see only UTF-8.
+    pub(super) charset: Option<Arc<DatabaseCharset>>,
 }
 
 impl DatabaseConnection {
     pub(super) fn new(socket: Socket, place: String) -> Self {
-        Self { socket, input: BytesMut::new(), place, message_bytes_max: LOGIN_MESSAGE_BYTES_MAX }
+        Self {
+            socket,
+            input: BytesMut::new(),
+            place,
+            message_bytes_max: LOGIN_MESSAGE_BYTES_MAX,
+            charset: None,
+        }
     }
 
     /// Waits for the end of the login.
@@ -56,6 +68,22 @@ impl DatabaseConnection {
         self.query_within(sql, LONG_QUERY_TIMEOUT).await
     }
 
+    /// The result of a query that builds one JSON value.
+    pub async fn json<T: DeserializeOwned>(&mut self, sql: &str) -> OutboxResult<T> {
+        serde_json::from_str(&text_of::<String>(&self.query(sql).await?, 0)?)
+            .map_err(|error| OutboxError::malformed(&format!("catalog ({error})")))
+    }
+
+    /// Whether a query has a row. A table that was dropped a moment ago is left to the next session.
+    pub async fn exists(&mut self, select: &str) -> OutboxResult<bool> {
+        match self.long_query(&format!("{select} LIMIT 1")).await {
+            Err(error) if error.sql_state() == "42P01" => {
+                Err(OutboxError::transient(error.to_string()))
+            }
+            rows => Ok(!rows?.is_empty()),
+        }
+    }
+
     async fn query_within(&mut self, sql: &str, time: Duration) -> OutboxResult<Vec<ColumnValues>> {
         self.send_query(sql).await?;
         let mut rows = Vec::new();
@@ -67,7 +95,22 @@ impl DatabaseConnection {
 
     /// Starts a query. [`Self::next_row`] reads its result.
     pub async fn send_query(&mut self, sql: &str) -> OutboxResult<()> {
-        self.send_with(|bytes| frontend::query(sql, bytes)).await
+        let Some(charset) = self.charset.as_ref().filter(|_| !sql.is_ascii()) else {
+            return self.send_with(|bytes| frontend::query(sql, bytes)).await;
+        };
+        let text = charset.encode(sql).ok_or_else(|| {
+            let encoding = &charset.name;
+            OutboxError::usage(format!(
+                "{}: a name has a character that {encoding} lacks",
+                self.place
+            ))
+        })?;
+        let mut bytes = vec![b'Q'];
+        // The length counts itself, and the zero behind the text.
+        bytes.put_u32((text.len() + HEAD_BYTES) as u32);
+        bytes.put_slice(&text);
+        bytes.put_u8(0);
+        self.send(&bytes).await
     }
 
     /// `None` at the end of the result, or at the beginning of a slot's stream.
@@ -75,7 +118,13 @@ impl DatabaseConnection {
         loop {
             let frame = timeout(time, self.receive()).await.map_err(|_| self.silence())??;
             match frame.tag {
-                b'D' => return data_row(&frame.body).map(Some),
+                b'D' => {
+                    let mut values = data_row(&frame.body)?;
+                    if let Some(charset) = &self.charset {
+                        charset.decode_values(&mut values);
+                    }
+                    return Ok(Some(values));
+                }
                 b'Z' | b'W' => return Ok(None),
                 _ => {}
             }
@@ -83,12 +132,21 @@ impl DatabaseConnection {
     }
 
     /// The next message of a slot's stream among the received bytes.
-    pub fn buffered_copy_data(&mut self) -> OutboxResult<Option<Bytes>> {
+    pub fn buffered_message(&mut self) -> OutboxResult<Option<SlotMessage>> {
         match self.buffered()? {
             None => Ok(None),
-            Some(ServerFrame { tag: b'd', body }) => Ok(Some(body)),
+            Some(ServerFrame { tag: b'd', body }) => {
+                SlotMessage::parse(&body, self.charset.as_deref()).map(Some)
+            }
             Some(_) => Err(self.lost(&"the server has ended the stream")),
         }
+    }
+
+    /// The message of a slot in the first column of a row.
+    pub fn peeked_message(&self, row: &ColumnValues) -> OutboxResult<SlotMessage> {
+        let charset = self.charset.as_deref();
+        let parse = || SlotMessage::of_output(&of_hex(row.first()?.as_ref()?)?, charset);
+        parse().ok_or_else(|| OutboxError::malformed("message of a slot"))
     }
 
     /// Receives more bytes. Cancel safe.
@@ -121,6 +179,11 @@ impl DatabaseConnection {
             self.input.clear();
         }
         Ok(())
+    }
+
+    /// The database and its host.
+    pub fn place(&self) -> &str {
+        &self.place
     }
 
     pub fn silence(&self) -> OutboxError {
@@ -161,9 +224,11 @@ impl DatabaseConnection {
                 // The buffer would otherwise keep the size of the longest message.
                 self.input = BytesMut::from(&self.input[..]);
             }
+            let charset = self.charset.as_deref();
             match tag {
-                b'E' => return Err(server_error(&self.place, &body)),
-                b'N' | b'S' => {}
+                b'E' => return Err(server_error(&self.place, &body, charset)),
+                b'N' => grave_warning(&self.place, &body, charset).map_or(Ok(()), Err)?,
+                b'S' => {}
                 _ => return Ok(Some(ServerFrame { tag, body })),
             }
         }

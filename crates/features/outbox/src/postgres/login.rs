@@ -1,5 +1,7 @@
 //! The opening of a connection: TLS, and a login by SCRAM, MD5, a plain password or a certificate.
 
+use std::sync::Arc;
+
 use bytes::{Buf, Bytes, BytesMut};
 use ottla_env::net::connect_host;
 use postgres_protocol::authentication::md5_hash;
@@ -10,15 +12,16 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use super::charset::DatabaseCharset;
 use super::tls::{BindingMode, SslMode, end_point_hash};
-use super::{DatabaseAddress, DatabaseConnection, escape_identifier};
+use super::{DatabaseAddress, DatabaseConnection, escape_identifier, escape_literal, text_of};
 use crate::error::{OutboxError, OutboxErrorKind, OutboxResult};
 
 /// The `application_name` of all connections.
 pub(crate) const RELAY_APPLICATION: &str = "ottla outbox";
 
 /// The settings of a session. The text of a value must not depend on the defaults of a role.
-const SETTINGS: [(&str, &str); 10] = [
+const SETTINGS: [(&str, &str); 11] = [
     ("application_name", RELAY_APPLICATION),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
@@ -29,12 +32,19 @@ const SETTINGS: [(&str, &str); 10] = [
     ("idle_in_transaction_session_timeout", "0"),
     // A policy that hides rows is then an error.
     ("row_security", "off"),
-    // A deletion must be durable before the slot is confirmed.
+    // Two warnings count as errors.
+    ("client_min_messages", "warning"),
+    // Only the barrier waits for a standby.
     ("synchronous_commit", "local"),
 ];
 
 /// A database without an encoding may hold any bytes, which must pass unchecked. Not every version has the two time-outs.
+///
+/// The first row has the encoding, if the relay converts from it. Without PL/pgSQL, the server has to convert.
 const LATER_SETTINGS: &str = "
+SELECT CASE WHEN getdatabaseencoding() NOT IN ('UTF8', 'SQL_ASCII')
+  AND EXISTS (SELECT FROM pg_language WHERE lanname = 'plpgsql' AND has_language_privilege(oid, 'USAGE'))
+  THEN getdatabaseencoding() ELSE '' END;
 SELECT set_config('client_encoding', 'SQL_ASCII', false) WHERE current_setting('server_encoding') = 'SQL_ASCII';
 SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
@@ -147,8 +157,31 @@ async fn attempt(
     connection.send_with(|bytes| frontend::startup_message(parameters, bytes)).await?;
     log_in(&mut connection, address, certificate_hash).await?;
     connection.until_ready().await?;
-    connection.query(LATER_SETTINGS).await?;
+    let encoding: String = text_of(&connection.query(LATER_SETTINGS).await?, 0)?;
+    if !encoding.is_empty() {
+        convert_locally(&mut connection, address, &encoding).await?;
+    }
     Ok(connection)
+}
+
+/// Turns the server's conversion off. A host with another encoding than the first has another database, and keeps it.
+async fn convert_locally(
+    connection: &mut DatabaseConnection,
+    address: &DatabaseAddress,
+    encoding: &str,
+) -> OutboxResult<()> {
+    let charset = match address.charset.get() {
+        Some(known) => known,
+        None => {
+            let read = DatabaseCharset::read(connection, encoding).await?;
+            address.charset.get_or_init(|| Arc::new(read))
+        }
+    };
+    if charset.name == encoding {
+        connection.query(&format!("SET client_encoding = {}", escape_literal(encoding))).await?;
+        connection.charset = Some(Arc::clone(charset));
+    }
+    Ok(())
 }
 
 async fn log_in(

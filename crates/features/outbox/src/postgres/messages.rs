@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use ottla_model::TimestampMs;
 
+use super::charset::DatabaseCharset;
 use crate::error::{OutboxError, OutboxResult};
 use crate::position::{CommitIdentity, Lsn};
 
@@ -51,16 +52,22 @@ pub(crate) enum SlotMessage {
         table: u32,
         values: ColumnValues,
     },
-    /// An update, a deletion, a truncation, another type or an origin.
+    /// Only the columns of the replica identity have values.
+    Delete {
+        table: u32,
+        values: ColumnValues,
+    },
+    /// An update, a truncation, another type or an origin.
     Other,
 }
 
 impl SlotMessage {
-    pub fn parse(body: &[u8]) -> OutboxResult<Self> {
-        Self::read(body).ok_or_else(|| OutboxError::malformed("message of logical replication"))
+    pub fn parse(body: &[u8], charset: Option<&DatabaseCharset>) -> OutboxResult<Self> {
+        Self::read(body, charset)
+            .ok_or_else(|| OutboxError::malformed("message of logical replication"))
     }
 
-    fn read(mut bytes: &[u8]) -> Option<Self> {
+    fn read(mut bytes: &[u8], charset: Option<&DatabaseCharset>) -> Option<Self> {
         match bytes.try_get_u8().ok()? {
             b'k' => {
                 let end = Lsn(bytes.try_get_u64().ok()?);
@@ -68,21 +75,28 @@ impl SlotMessage {
                 Some(Self::Keepalive { end, wants_reply: *bytes.get(8)? != 0 })
             }
             // Two LSNs and the time precede the output.
-            b'w' => Self::of_output(bytes.get(24..)?),
+            b'w' => Self::of_output(bytes.get(24..)?, charset),
             _ => None,
         }
     }
 
     /// A message of `pgoutput` alone.
-    pub fn of_output(mut bytes: &[u8]) -> Option<Self> {
+    pub fn of_output(mut bytes: &[u8], charset: Option<&DatabaseCharset>) -> Option<Self> {
         match bytes.try_get_u8().ok()? {
             b'B' => Some(Self::Begin { commit: CommitIdentity::read(&mut bytes).ok()? }),
             // Flags and the record's beginning precede its end.
             b'C' => Some(Self::Commit { end: Lsn(bytes.get(9..)?.try_get_u64().ok()?) }),
-            b'R' => relation(bytes),
+            b'R' => relation(bytes, charset),
             b'I' => {
                 let table = bytes.try_get_u32().ok()?;
-                Some(Self::Insert { table, values: tuple(bytes.strip_prefix(b"N")?)? })
+                Some(Self::Insert { table, values: tuple(bytes.strip_prefix(b"N")?, charset)? })
+            }
+            b'D' => {
+                let table = bytes.try_get_u32().ok()?;
+                // The kind of the replica identity precedes the values.
+                let values = tuple(bytes.get(1..)?, charset);
+                // A deletion that cannot be read, as with a value that is left in its TOAST table, matches no insert.
+                Some(Self::Delete { table, values: values.unwrap_or_default() })
             }
             b'Y' => {
                 let type_oid = bytes.try_get_u32().ok()?;
@@ -93,13 +107,13 @@ impl SlotMessage {
                     Self::Other
                 })
             }
-            b'U' | b'D' | b'T' | b'O' | b'M' => Some(Self::Other),
+            b'U' | b'T' | b'O' | b'M' => Some(Self::Other),
             _ => None,
         }
     }
 }
 
-fn relation(mut bytes: &[u8]) -> Option<SlotMessage> {
+fn relation(mut bytes: &[u8], charset: Option<&DatabaseCharset>) -> Option<SlotMessage> {
     let table = bytes.try_get_u32().ok()?;
     let _schema = terminated(&mut bytes)?;
     let _name = terminated(&mut bytes)?;
@@ -107,19 +121,23 @@ fn relation(mut bytes: &[u8]) -> Option<SlotMessage> {
     let mut columns = Vec::new();
     for _ in 0..bytes.try_get_u16().ok()? {
         let _flags = bytes.try_get_u8().ok()?;
-        let name = terminated(&mut bytes)?;
+        let name = text_in(terminated(&mut bytes)?, charset);
         columns.push(SentColumn { name, type_oid: bytes.try_get_u32().ok()? });
         let _type_modifier = bytes.try_get_u32().ok()?;
     }
     Some(SlotMessage::Relation { table, columns })
 }
 
-fn tuple(bytes: &[u8]) -> Option<ColumnValues> {
-    values(bytes, |rest| match rest.try_get_u8().ok()? {
+fn tuple(bytes: &[u8], charset: Option<&DatabaseCharset>) -> Option<ColumnValues> {
+    let mut values = values(bytes, |rest| match rest.try_get_u8().ok()? {
         b'n' => Some(None),
         b't' => Some(Some(rest.try_get_u32().ok()?)),
         _ => None,
-    })
+    })?;
+    if let Some(charset) = charset {
+        charset.decode_values(&mut values);
+    }
+    Some(values)
 }
 
 pub(super) fn data_row(body: &[u8]) -> OutboxResult<ColumnValues> {
@@ -145,32 +163,58 @@ fn values(
     Some(values)
 }
 
-fn terminated(bytes: &mut &[u8]) -> Option<String> {
-    let end = bytes.iter().position(|byte| *byte == 0)?;
-    let text = String::from_utf8_lossy(&bytes[..end]).into_owned();
-    bytes.advance(end + 1);
+fn terminated<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (text, rest) = bytes.split_at(bytes.iter().position(|byte| *byte == 0)?);
+    *bytes = &rest[1..];
     Some(text)
 }
 
-pub(super) fn server_error(place: &str, body: &[u8]) -> OutboxError {
-    let field = |tag: &[u8]| {
-        let found = body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(tag));
-        found.map(String::from_utf8_lossy)
-    };
+fn text_in(bytes: &[u8], charset: Option<&DatabaseCharset>) -> String {
+    charset.map_or_else(|| String::from_utf8_lossy(bytes).into_owned(), |known| known.decode(bytes))
+}
+
+/// A field of an error or a notice.
+fn field_of<'a>(body: &'a [u8], tag: &[u8]) -> Option<&'a [u8]> {
+    body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(tag))
+}
+
+pub(super) fn server_error(
+    place: &str,
+    body: &[u8],
+    charset: Option<&DatabaseCharset>,
+) -> OutboxError {
+    let field = |tag: &[u8]| field_of(body, tag).map(|text| text_in(text, charset));
     let detail = field(b"D").map(|detail| format!(" ({detail})")).unwrap_or_default();
     let message = format!("{place}: {}{detail}", field(b"M").unwrap_or_default());
     OutboxError::of_server(&field(b"C").unwrap_or_default(), message)
 }
 
-/// The whole message that reports the client's progress. The slot moves to `confirmed`, unless that is 0.
+/// The error for a notice that the relay must not pass over. The server's function identifies it in any language.
+pub(super) fn grave_warning(
+    place: &str,
+    body: &[u8],
+    charset: Option<&DatabaseCharset>,
+) -> Option<OutboxError> {
+    let text = || server_error(place, body, charset).to_string();
+    match field_of(body, b"R")? {
+        // A cancelled wait for the standbys ends like a successful one.
+        b"SyncRepWaitForLSN" => Some(OutboxError::transient(text())),
+        // From version 18, a slot skips the rows that are older than its publication. Earlier versions fail.
+        b"LoadPublications" => Some(
+            OutboxError::fault(text()).with_advice("pass the --publication that the slot has had"),
+        ),
+        _ => None,
+    }
+}
+
+/// The whole message that reports the client's progress. The slot moves to `flushed`, unless that is 0.
 pub(crate) fn standby_status(
-    received: Lsn,
-    confirmed: Lsn,
+    [written, flushed, applied]: [Lsn; 3],
     now: TimestampMs,
     wants_reply: bool,
 ) -> Vec<u8> {
     let mut bytes = vec![b'd', 0, 0, 0, 38, b'r'];
-    for lsn in [received, confirmed, confirmed] {
+    for lsn in [written, flushed, applied] {
         bytes.put_u64(lsn.0);
     }
     bytes.put_i64(now.0.saturating_sub(EPOCH_MS).saturating_mul(1_000));
@@ -193,12 +237,12 @@ mod tests {
             (insert, SlotMessage::Insert { table: 7, values }),
             (relation, SlotMessage::Relation { table: 7, columns }),
         ] {
-            assert_eq!(SlotMessage::parse(&bytes).unwrap(), expected);
+            assert_eq!(SlotMessage::parse(&bytes, None).unwrap(), expected);
             for at in 0..bytes.len() {
-                assert!(SlotMessage::parse(&bytes[..at]).is_err(), "cut at {at}");
+                assert!(SlotMessage::parse(&bytes[..at], None).is_err(), "cut at {at}");
                 let mut damaged = bytes.clone();
                 damaged[at] ^= 0xff;
-                drop(SlotMessage::parse(&damaged));
+                drop(SlotMessage::parse(&damaged, None));
             }
         }
     }

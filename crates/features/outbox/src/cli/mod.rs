@@ -1,5 +1,9 @@
 //! `ottla outbox`: the relay of a PostgreSQL outbox table, its check and its status.
 
+mod listener;
+mod obstacles;
+
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -10,7 +14,9 @@ use ottla_cli_kit::examples::Examples;
 use ottla_cli_kit::feature::{CliFeature, FeatureCommand};
 use ottla_cli_kit::output::cell;
 use ottla_cli_kit::output::log_encoding;
-use ottla_cli_kit::output::{OutputFormat, human_bytes, print, print_json, print_rows, printable};
+use ottla_cli_kit::output::{
+    OutputFormat, human_bytes, print, print_error, print_json, print_rows, printable,
+};
 use ottla_cli_kit::runtime::block_on;
 use ottla_cli_kit::signals::Signals;
 use ottla_cli_kit::target::NodeAddress;
@@ -21,13 +27,12 @@ use ottla_config::{ByteSize, parse_size};
 use ottla_env::delay;
 use ottla_library::{Options, Ottla};
 use ottla_model::HostPort;
-use ottla_operations::topic_rights::write_obstacle;
 use ottla_telemetry::logs;
 use tokio::time::Instant;
 
 use crate::{
-    DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError, OutboxErrorKind,
-    RelayOptions, check_database, check_skipped_rows, relay_status, run_relay,
+    CheckedDatabase, DatabaseAddress, ExistingRows, HeaderColumn, OutboxColumns, OutboxError,
+    OutboxErrorKind, RelayMonitor, RelayOptions, RelayStatus, run_relay,
 };
 
 /// The commands of this feature.
@@ -115,8 +120,8 @@ pub struct InspectRelayArgs {
 
 #[derive(Debug, Args)]
 struct RelayFlags {
-    /// Database as postgres://USER@HOST:PORT/NAME?sslmode=MODE. PGHOST, PGUSER, PGPASSWORD and
-    /// libpq's other variables supply what it lacks.
+    /// Database as postgres://USER@HOST:PORT/NAME?sslmode=MODE. Among several hosts, as HOST:PORT,HOST:PORT, the relay
+    /// finds the primary. PGHOST, PGUSER, PGPASSWORD and libpq's other variables supply what it lacks.
     #[arg(long, value_name = "URL", alias = "database-url")]
     database: Option<String>,
     /// Outbox table, as SQL spells it.
@@ -131,15 +136,15 @@ struct RelayFlags {
     /// Publication [default: ottla_NAME]
     #[arg(long)]
     publication: Option<String>,
-    /// Continue after a change of the publication, or a rewrite of a partition, that has hidden no row. The error names the revision.
+    /// Continue after a change of the publication or of a partition that may have hidden rows. The error names the revision.
     #[arg(long, value_name = "REVISION")]
     accept_publication: Option<String>,
     /// Let a new source continue a slot that exists, from the slot's position.
     #[arg(long)]
     adopt_slot: bool,
-    /// Fate of the rows that the table has at the first start.
-    #[arg(long, value_enum, value_name = "ACTION", default_value_t = ExistingRowsFlag::Relay)]
-    existing_rows: ExistingRowsFlag,
+    /// Fate of the rows that the table has at the first start [default: relay]
+    #[arg(long, value_enum, value_name = "ACTION")]
+    existing_rows: Option<ExistingRowsFlag>,
     /// Delete each row once its record is in the archive. Needs a primary key.
     #[arg(long)]
     delete: bool,
@@ -153,6 +158,9 @@ struct RelayFlags {
     /// link lags by less.
     #[arg(long, value_name = DURATION, value_parser = duration)]
     keep_wal: Option<Duration>,
+    /// Address at which `outbox run` serves /livez, /readyz and /metrics, without TLS or a login.
+    #[arg(long, value_name = "IP:PORT")]
+    monitoring_listen: Option<SocketAddr>,
     #[command(flatten)]
     record: RecordColumnFlags,
 }
@@ -208,11 +216,11 @@ impl RelayFlags {
                 payload: self.record.payload_column.clone(),
                 headers: self.record.header.clone(),
             },
-            existing_rows: match self.existing_rows {
+            existing_rows: self.existing_rows.map(|fate| match fate {
                 ExistingRowsFlag::Relay => ExistingRows::Relay,
                 ExistingRowsFlag::Repeat => ExistingRows::Repeat,
                 ExistingRowsFlag::Skip => ExistingRows::Skip,
-            },
+            }),
             adopts_slot: self.adopt_slot,
             deletes: self.delete,
             dead_letter_topic: self.dead_letter_topic.clone(),
@@ -230,7 +238,7 @@ fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
             let options = args.relay.options()?;
             let log = args.cluster.as_target().clone().take_log_settings()?;
             logs::init(log_encoding(log.format), &log.filter).map_err(Failure::new)?;
-            let outcome = block_on(run(&args.cluster, &options));
+            let outcome = block_on(run_monitored(args, &options));
             logs::flush();
             outcome
         }
@@ -239,7 +247,25 @@ fn run_outbox(command: &OutboxCommand) -> Result<(), Failure> {
     }
 }
 
-async fn run(cluster: &NodeAddress, options: &RelayOptions) -> Result<(), Failure> {
+async fn run_monitored(args: &RunRelayArgs, options: &RelayOptions) -> Result<(), Failure> {
+    let monitor = RelayMonitor::default();
+    let relay = Box::pin(run(&args.cluster, options, &monitor));
+    let Some(address) = args.relay.monitoring_listen else { return relay.await };
+    let listener = ottla_env::net::listen(address).map_err(|error| {
+        Failure::new(format!("cannot listen on {address} (change --monitoring-listen): {error}"))
+    })?;
+    tokio::select! {
+        biased;
+        outcome = relay => outcome,
+        () = Box::pin(listener::serve(&listener, &monitor)) => Ok(()),
+    }
+}
+
+async fn run(
+    cluster: &NodeAddress,
+    options: &RelayOptions,
+    monitor: &RelayMonitor,
+) -> Result<(), Failure> {
     let mut signals = Signals::watch().map_err(Failure::new)?;
     let brokers = tokio::select! {
         biased;
@@ -255,7 +281,7 @@ async fn run(cluster: &NodeAddress, options: &RelayOptions) -> Result<(), Failur
         Some(failure) = Box::pin(until_namespace_lost(&brokers)) => {
             Err(failure.with_advice("the relay's slot retains WAL until it is dropped"))
         }
-        outcome = Box::pin(run_relay(&ottla, options, stop)) => outcome.map_err(failure_of),
+        outcome = Box::pin(run_relay(&ottla, options, monitor, stop)) => outcome.map_err(failure_of),
     }
 }
 
@@ -322,20 +348,28 @@ async fn connect(cluster: &NodeAddress) -> Result<Ottla, Failure> {
     Options::new().connect_as(brokers, context()).map_err(Failure::new)
 }
 
+/// The checks of both commands, which print the warnings.
+///
+/// Beside a running relay, only `check` asks for the rights in the cluster: a monitor may use `status` with fewer.
+async fn examine(
+    args: &InspectRelayArgs,
+    options: &RelayOptions,
+    always_needs_rights: bool,
+) -> Result<RelayStatus, Failure> {
+    let database = Box::pin(CheckedDatabase::open(options)).await.map_err(failure_of)?;
+    let address = &args.node.address;
+    let ottla = Box::pin(connect(address)).await?;
+    let (status, pending) = Box::pin(database.status(&ottla)).await.map_err(failure_of)?;
+    if always_needs_rights || !status.active {
+        Box::pin(obstacles::check_cluster(&ottla, address, options, &pending)).await?;
+    }
+    status.warnings.iter().for_each(|warning| print_error(&format!("warning: {warning}")));
+    Ok(status)
+}
+
 async fn check(args: &InspectRelayArgs) -> Result<(), Failure> {
     let options = args.relay.options()?;
-    Box::pin(check_database(&options)).await.map_err(failure_of)?;
-    let ottla = Box::pin(connect(&args.node.address)).await?;
-    let status = Box::pin(relay_status(&ottla, &options)).await.map_err(failure_of)?;
-    Box::pin(check_skipped_rows(&ottla, &options)).await.map_err(failure_of)?;
-    let mut broker = args.node.address.broker().await?;
-    let mut obstacles = Vec::new();
-    for topic in options.fixed_topics() {
-        obstacles.extend(Box::pin(write_obstacle(&mut broker, topic)).await?);
-    }
-    if !obstacles.is_empty() {
-        return Err(Failure::of_lines(&obstacles));
-    }
+    let status = Box::pin(examine(args, &options, true)).await?;
     match args.node.output {
         OutputFormat::Json => print_json("OutboxRelay", &[status]),
         OutputFormat::Table => {
@@ -347,8 +381,7 @@ async fn check(args: &InspectRelayArgs) -> Result<(), Failure> {
 
 async fn status(args: &InspectRelayArgs) -> Result<(), Failure> {
     let options = args.relay.options()?;
-    let ottla = Box::pin(connect(&args.node.address)).await?;
-    let status = Box::pin(relay_status(&ottla, &options)).await.map_err(failure_of)?;
+    let status = Box::pin(examine(args, &options, false)).await?;
     if args.node.output == OutputFormat::Json {
         return print_json("OutboxRelay", &[status]);
     }
