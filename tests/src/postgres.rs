@@ -45,19 +45,13 @@ impl Postgres {
 
     /// The same with settings, as `name=value`.
     pub async fn start_with(scratch: &Scratch, settings: &[&str]) -> Result<Self> {
-        let port = ports::free()?;
-        let mut server = Self {
-            port,
-            // The checkout may be in a folder that only root can open. A system's own PostgreSQL is outside.
-            data: env::temp_dir().join(format!("ottla-postgres-{}-{port}", std::process::id())),
-            programs: tool("postgres/bin")?.canonicalize()?,
-            log: scratch.path().join(format!("postgres-{port}.log")),
-            is_root: fs::metadata("/proc/self")?.uid() == 0,
-            settings: settings.iter().map(|setting| setting.to_string()).collect(),
-            process: None,
-        };
-        fs::create_dir(&server.data)?;
-        server.hand_over(&server.data)?;
+        Self::start_tool(scratch, "postgres", settings).await
+    }
+
+    /// The same with the programs of a tool, such as `postgres-18`.
+    pub async fn start_tool(scratch: &Scratch, name: &str, settings: &[&str]) -> Result<Self> {
+        let programs = tool(&format!("{name}/bin"))?.canonicalize()?;
+        let mut server = Self::without_data(scratch, programs, settings)?;
         let mut create = server.program("initdb");
         create.args([
             "--username=postgres",
@@ -68,6 +62,41 @@ impl Postgres {
         ]);
         run(create, SOON).await?;
         server.restart().await?;
+        Ok(server)
+    }
+
+    /// Starts a standby of this server. Its name is also that of its physical slot.
+    pub async fn start_standby(
+        &self,
+        scratch: &Scratch,
+        name: &str,
+        settings: &[&str],
+    ) -> Result<Self> {
+        let mut standby = Self::without_data(scratch, self.programs.clone(), settings)?;
+        let mut copy = standby.program("pg_basebackup");
+        copy.args(["--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--create-slot"]);
+        copy.args(["--slot", name, "--dbname", &format!("{}?application_name={name}", self.url())]);
+        copy.arg("--pgdata").arg(&standby.data);
+        run(copy, SOON).await?;
+        standby.restart().await?;
+        Ok(standby)
+    }
+
+    fn without_data(scratch: &Scratch, programs: PathBuf, settings: &[&str]) -> Result<Self> {
+        let port = ports::free()?;
+        let server = Self {
+            port,
+            // The checkout may be in a folder that only root can open. A system's own PostgreSQL is outside.
+            data: env::temp_dir().join(format!("ottla-postgres-{}-{port}", std::process::id())),
+            programs,
+            log: scratch.path().join(format!("postgres-{port}.log")),
+            is_root: fs::metadata("/proc/self")?.uid() == 0,
+            settings: settings.iter().map(|setting| setting.to_string()).collect(),
+            process: None,
+        };
+        fs::create_dir(&server.data)?;
+        fs::set_permissions(&server.data, fs::Permissions::from_mode(0o700))?;
+        server.hand_over(&server.data)?;
         Ok(server)
     }
 
@@ -96,7 +125,7 @@ impl Postgres {
 
     /// A client program such as `psql` or `pgbench`, whose variables name this server.
     pub fn client(&self, program: &str) -> Result<Command> {
-        let mut client = Command::new(tool("postgres/bin")?.join(program));
+        let mut client = Command::new(self.programs.join(program));
         client.env_clear().env("PGHOST", "127.0.0.1").env("PGPORT", self.port.to_string());
         client.env("PGUSER", "postgres").env("PGDATABASE", "postgres");
         Ok(client)

@@ -1,12 +1,16 @@
 //! The relay of an outbox table, on a real PostgreSQL.
 
 mod altered;
+mod encodings;
 mod examples;
+mod flags;
 mod gaps;
 mod kills;
 mod logins;
 mod outages;
+mod partitions;
 mod refused;
+mod replicas;
 mod rights;
 mod rows;
 mod set_up;
@@ -36,9 +40,16 @@ struct OutboxRig {
 
 impl OutboxRig {
     async fn start(test: &str, settings: &[&str]) -> Result<Self> {
+        Self::start_tool(test, "postgres", settings).await
+    }
+
+    /// The same with the PostgreSQL of a tool.
+    async fn start_tool(test: &str, tool: &str, settings: &[&str]) -> Result<Self> {
         let scratch = Scratch::new(&format!("outbox-{test}"))?;
-        let (server, database) =
-            tokio::try_join!(Ottla::start_new(&scratch), Postgres::start_with(&scratch, settings))?;
+        let (server, database) = tokio::try_join!(
+            Ottla::start_new(&scratch),
+            Postgres::start_tool(&scratch, tool, settings)
+        )?;
         database.sql(OUTBOX_TABLE).await?;
         let rig = Self { server, database, scratch };
         rig.create_topic(ORDERS, &[]).await?;

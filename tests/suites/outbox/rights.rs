@@ -27,11 +27,14 @@ async fn a_missing_right_is_told_from_a_missing_topic() -> Result<()> {
     let password = password.display().to_string();
     rig.server.ask_as_client(&format!("user create app --new-password-file {password}")).await?;
     let grant = "acl create --allow-principal User:app --operation write";
-    rig.server.ask_as_client(&format!("{grant} --transactional-id outbox")).await?;
+    let describe = grant.replace("write", "describe");
+    rig.server.ask_as_client(&format!("{describe} --transactional-id outbox")).await?;
     let login = ["--user=app", "--password-file", &password, "--security-protocol=SASL_PLAINTEXT"];
     let flags = [&login[..], &["--topic=orders"]].concat();
     let mut relay = OutboxRelay::new(&rig.scratch, &rig.database.url(), &guarded, &flags);
 
+    refusal(&relay, &["lacks WRITE on transactional id outbox"]).await?;
+    rig.server.ask_as_client(&format!("{grant} --transactional-id outbox")).await?;
     refusal(&relay, &["lacks WRITE on topic orders"]).await?;
     rig.server.ask_as_client(&format!("{grant} --topic orders")).await?;
     refusal(&relay, &["topic orders does not exist"]).await?;

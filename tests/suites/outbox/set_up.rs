@@ -16,6 +16,23 @@ pub(super) async fn refusal(relay: &OutboxRelay, texts: &[&str]) -> Result<Strin
     Ok(errors)
 }
 
+/// Expects `check`, `status` and `run` to fail with a text.
+pub(super) async fn refused_by_all(relay: &mut OutboxRelay, text: &str) -> Result<()> {
+    refusal(relay, &[text]).await?;
+    let status = output(relay.command("status")?, b"", SOON).await?;
+    let errors = String::from_utf8(status.stderr)?;
+    ensure!(!status.status.success() && errors.contains(text), "expected {text:?}: {errors}");
+    relay.start_refused(text).await
+}
+
+/// Runs `ottla outbox check`, which must succeed. Returns its warnings.
+pub(super) async fn warnings(relay: &OutboxRelay) -> Result<String> {
+    let checked = output(relay.command("check")?, b"", SOON).await?;
+    let errors = String::from_utf8(checked.stderr)?;
+    ensure!(checked.status.success(), "{errors}");
+    Ok(errors)
+}
+
 #[tokio::test]
 async fn the_remedies_of_the_check_lead_to_a_relay_with_the_least_rights() -> Result<()> {
     ottla_tests::isolate!(Light, "postgres");
