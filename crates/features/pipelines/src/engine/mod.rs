@@ -4,11 +4,13 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `session` | the loop of fetches, decisions and commits |
+//! | `committer` | the transaction of a round |
 //! | `inputs` | the fetched records of the source and of the result topics |
 //! | `round_memory` | the part of the node's memory budget that one round holds |
 //! | `watch` | beside that loop: the lease, the topics, the groups of the workers, and the checkpoint |
 //! | `layout` | the topics of a session. A change of one ends the session |
 
+mod committer;
 mod inputs;
 mod layout;
 mod round_memory;
@@ -24,6 +26,7 @@ use ottla_jobs::{Job, JobError, JobKind, JobProgress, JobRun, JobStep, JobTerms}
 use ottla_model::{NamespaceName, Principal};
 use ottla_service::Service;
 
+use self::committer::RoundCommitter;
 use self::layout::EngineLayout;
 use self::session::EngineSession;
 use self::watch::{EngineBoard, EngineWatch};
@@ -164,12 +167,14 @@ async fn work(
         progress: lasting.progress.clone(),
     };
     let PipelineAccess { service, caller, .. } = access;
-    let start = EngineSession::start(access, writer, documents, layout, lasting, run.memory());
+    let topics = layout.targets.topics.clone();
+    let mut committer = RoundCommitter::new(access, writer, topics, documents.progress.clone());
+    let start = EngineSession::start(access, documents, layout, lasting, run.memory());
     let mut session = service.timed(caller, Box::pin(start)).await?;
     tokio::select! {
         biased;
         never = Box::pin(watch.run(run)) => never,
-        ended = service.timed(caller, Box::pin(session.run(&board))) => ended,
+        ended = service.timed(caller, Box::pin(session.run(&mut committer, &board))) => ended,
     }
 }
 

@@ -3,19 +3,24 @@
 //! A round takes all that has arrived during the one before, and waits for nothing more. So it costs two sequential
 //! commits of the control plane, whatever its size. A round without a change writes nothing.
 //!
+//! The next round is decided while the last one is written, and is itself written only after that commit. Three things wait
+//! for the commit, because they need the last round's records to be readable: reads of the state topic, timers, and the
+//! sightings of workers.
+//!
 //! A round holds working memory of the node's budget, and ends early when it gets no more. Between rounds an engine keeps its
 //! running instances, then unjudged records, then payloads, as far as the budget allows. It reads the last two again if needed.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_format::feature_level::PIPELINE_CLOCKS_FROM;
 use ottla_jobs::JobMemoryAccount;
 use ottla_service::ClientTopic;
-use ottla_service::owned::OwnedHold;
 use tokio::time::Instant;
 
 use super::LastingParts;
+use super::committer::{CommittedEnds, RoundCommitter, SealedRound};
 use super::inputs::EngineInputs;
 use super::layout::EngineLayout;
 use super::round_memory::RoundMemory;
@@ -23,34 +28,45 @@ use super::watch::EngineBoard;
 use crate::error::PipelineResult;
 use crate::judge::{
     FailedScan, JudgeTime, MissingState, PipelineJudge, RecoveredInstances, ResultPlace,
-    SkippedTasks, TargetPartition,
+    TargetPartition,
 };
 use crate::limits::{
-    BUSY_WAIT, DECISIONS_PER_TURN, HOLD_INTERVAL, IDLE_WAIT, LATE_INSTANCES_MAX,
-    NEW_INSTANCE_BYTES, PAYLOAD_CACHE_BYTES, PAYLOAD_CACHE_BYTES_MAX, REJECTED_RESULTS_MAX,
-    ROUND_BYTES, ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
+    BUSY_WAIT, DECISIONS_PER_TURN, IDLE_WAIT, LATE_INSTANCES_MAX, NEW_INSTANCE_BYTES,
+    PAYLOAD_CACHE_BYTES, PAYLOAD_CACHE_BYTES_MAX, REJECTED_RESULTS_MAX, ROUND_BYTES,
+    ROUND_DECISIONS_MAX, ROUND_QUOTA_TIME, ROUND_READS_MAX,
 };
-use crate::log::{LogReader, PipelineAccess, PipelineWriter, RoundFailure};
+use crate::log::{LogReader, PipelineAccess, RoundFailure};
 use crate::messages::{TaskToken, WorkerResult};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, PAYLOAD_PARTITION, PROGRESS_KEY, PipelineDocuments,
-    PipelineProgress, RUNNING_PARTITION, version_key,
+    FAILED_PARTITION, InstanceId, PAYLOAD_PARTITION, PipelineDocuments, PipelineProgress,
+    RUNNING_PARTITION,
 };
 
 pub(super) struct EngineSession<'a> {
     access: PipelineAccess<'a>,
     lasting: &'a mut LastingParts,
-    writer: PipelineWriter<'a>,
     judge: PipelineJudge,
     inputs: EngineInputs<'a>,
     state_topic: ClientTopic,
     payloads: LogReader<'a>,
     /// The origin of the steady time.
     began: Instant,
-    committed: PipelineProgress,
-    /// The holds that this session has stored, and when.
-    holds: Option<(Vec<OwnedHold>, Instant)>,
     memory: JobMemoryAccount,
+}
+
+/// A round that still takes decisions.
+struct OpenRound {
+    memory: RoundMemory,
+    kept: KeptMemory,
+    /// The running instances before it.
+    running_before: u64,
+    decisions: usize,
+    /// Its reads of the state topic.
+    reads: usize,
+    /// It has reached a bound.
+    is_full: bool,
+    /// Whether the round before it is still being written.
+    is_ahead: bool,
 }
 
 /// The memory of an engine between two rounds.
@@ -71,7 +87,6 @@ impl<'a> EngineSession<'a> {
     /// Loads the running instances. The takeover has ended the last transaction, so the ends of the topics stand still.
     pub async fn start(
         access: PipelineAccess<'a>,
-        writer: PipelineWriter<'a>,
         documents: PipelineDocuments,
         layout: EngineLayout,
         lasting: &'a mut LastingParts,
@@ -98,7 +113,6 @@ impl<'a> EngineSession<'a> {
         };
         payloads.scan(&state_topic, RUNNING_PARTITION, offsets, &mut add).await?;
         drop(payloads.take_memory());
-        let committed = documents.progress.clone();
         let mut judge = PipelineJudge::new(
             documents,
             layout.targets.clone(),
@@ -110,60 +124,154 @@ impl<'a> EngineSession<'a> {
         let recover = move || judge.recover(recovered).map(|()| judge);
         let mut judge = access.service.work_for(access.caller, recover).await?;
         let inputs = EngineInputs::new(access, layout, &mut judge.documents.progress, &memory);
-        Ok(Self {
-            access,
-            lasting,
-            writer,
-            judge,
-            inputs,
-            state_topic,
-            payloads,
-            began,
-            committed,
-            holds: None,
-            memory,
-        })
+        Ok(Self { access, lasting, judge, inputs, state_topic, payloads, began, memory })
     }
 
     /// Works until the board asks for the end, or the session has to start again. It leaves no transaction open.
-    pub async fn run(&mut self, board: &EngineBoard) -> PipelineResult<()> {
-        let mut kept = self.trim_kept();
+    pub async fn run(
+        &mut self,
+        committer: &mut RoundCommitter<'_>,
+        board: &EngineBoard,
+    ) -> PipelineResult<()> {
+        let mut sealed = None;
         loop {
             self.lasting.progress.note();
-            self.set_time();
-            // The first round always commits. Until then, a report would hide the failure of the last session.
-            let source_error = self.inputs.source_error.as_deref();
-            if let Some(end) = board.exchange(&mut self.judge, source_error, self.holds.is_some()) {
-                return end;
-            }
-            let is_memory_short = kept.is_short;
-            let has_room = self.judge.has_room(is_memory_short);
-            let has_work = self.judge.has_work(is_memory_short)
-                || self.inputs.has_results()
-                || (has_room && self.inputs.has_source_records());
-            let wait = if has_work { Duration::ZERO } else { self.wait().await };
-            if !self.inputs.fetch(&mut self.judge, has_room, wait).await? {
-                return Ok(());
-            }
-            let mut round = RoundMemory::new(&self.memory);
-            round.add_read(self.inputs.take_memory());
-            if has_work {
-                round.reserve_unless_read(kept.record_bytes).await;
-            }
-            self.set_time();
-            self.decide(&kept, &mut round).await?;
-            round.settle(self.judge.round_bytes());
-            if let Err(RoundFailure { error, rejected }) = Box::pin(self.commit()).await {
-                self.writer.abort().await;
-                if rejected.is_empty() {
-                    return Err(error);
+            let mut round = self.open_round();
+            let continues = match sealed {
+                Some(last) if !board.has_news() => {
+                    Box::pin(self.decide_beside(committer, last, &mut round)).await?
                 }
-                let room = REJECTED_RESULTS_MAX.saturating_sub(self.lasting.rejected.len());
-                self.lasting.rejected.extend(rejected.into_iter().take(room));
+                last => {
+                    if let Some(last) = last {
+                        let outcome = committer.commit(last).await;
+                        if !self.note_commit(outcome, &committer.committed)? {
+                            return Ok(());
+                        }
+                    }
+                    self.set_time();
+                    // Until the first commit, a report would hide the failure of the last session.
+                    let reports = committer.has_committed();
+                    let source_error = self.inputs.source_error.as_deref();
+                    if let Some(end) = board.exchange(&mut self.judge, source_error, reports) {
+                        return end;
+                    }
+                    self.fetch(&mut round).await?
+                }
+            };
+            if !continues {
                 return Ok(());
             }
-            kept = self.trim_kept();
+            self.decide(&mut round).await?;
+            sealed = committer.seal(&mut self.judge, &self.inputs, round.memory);
         }
+    }
+
+    fn open_round(&mut self) -> OpenRound {
+        OpenRound {
+            memory: RoundMemory::new(&self.memory),
+            kept: self.trim_kept(),
+            running_before: self.running(),
+            decisions: 0,
+            reads: 0,
+            is_full: false,
+            is_ahead: false,
+        }
+    }
+
+    /// Commits the last round, and begins the next one meanwhile. Returns whether the session continues.
+    async fn decide_beside(
+        &mut self,
+        committer: &mut RoundCommitter<'_>,
+        last: SealedRound,
+        round: &mut OpenRound,
+    ) -> PipelineResult<bool> {
+        let has_decided = AtomicBool::new(false);
+        let commit = async {
+            let ends = committer.commit(last).await?;
+            Ok((ends, has_decided.load(Ordering::Relaxed)))
+        };
+        round.is_ahead = true;
+        // A failed commit cancels the decisions, but a failed decision leaves no transaction open.
+        let decide = async {
+            let continues = self.decide_ahead(round).await;
+            has_decided.store(true, Ordering::Relaxed);
+            Ok(continues)
+        };
+        let joined = tokio::try_join!(biased; commit, decide);
+        let ((ends, has_waited), continues) = match joined {
+            Ok(outcomes) => outcomes,
+            Err(failure) => return self.note_commit(Err(failure), &committer.committed),
+        };
+        round.is_ahead = false;
+        if !self.note_commit(Ok(ends), &committer.committed)? || !continues? {
+            return Ok(false);
+        }
+        // Records that have arrived during that wait would otherwise wait for another commit.
+        if has_waited && !round.is_full && round.memory.can_read() {
+            let has_room = self.judge.has_room(round.kept.is_short);
+            return self.fetch_within(Duration::ZERO, has_room, round).await;
+        }
+        Ok(true)
+    }
+
+    async fn decide_ahead(&mut self, round: &mut OpenRound) -> PipelineResult<bool> {
+        self.set_time();
+        if !self.fetch(round).await? {
+            return Ok(false);
+        }
+        self.decide(round).await?;
+        Ok(true)
+    }
+
+    /// Returns whether the session continues.
+    fn note_commit(
+        &mut self,
+        outcome: Result<CommittedEnds, RoundFailure>,
+        committed: &PipelineProgress,
+    ) -> PipelineResult<bool> {
+        let known = &mut self.lasting.rejected;
+        match outcome {
+            Ok(ends) => {
+                self.judge.committed(ends);
+                let stages = &committed.stages;
+                known.retain(|place, _| {
+                    place.offset >= stages[place.slot].results.get(place.partition)
+                });
+                Ok(true)
+            }
+            Err(RoundFailure { error, rejected }) if rejected.is_empty() => Err(error),
+            Err(RoundFailure { rejected, .. }) => {
+                let room = REJECTED_RESULTS_MAX.saturating_sub(known.len());
+                known.extend(rejected.into_iter().take(room));
+                Ok(false)
+            }
+        }
+    }
+
+    /// The first fetch of a round. It waits unless there is work. Returns whether the session continues.
+    async fn fetch(&mut self, round: &mut OpenRound) -> PipelineResult<bool> {
+        let is_memory_short = round.kept.is_short;
+        let has_room = self.judge.has_room(is_memory_short);
+        let has_work = self.judge.has_work(is_memory_short)
+            || self.inputs.has_results()
+            || (has_room && self.inputs.has_source_records());
+        let wait = if has_work { Duration::ZERO } else { self.wait().await };
+        let continues = self.fetch_within(wait, has_room, round).await?;
+        if continues && has_work {
+            round.memory.reserve_unless_read(round.kept.record_bytes).await;
+        }
+        Ok(continues)
+    }
+
+    async fn fetch_within(
+        &mut self,
+        wait: Duration,
+        has_room: bool,
+        round: &mut OpenRound,
+    ) -> PipelineResult<bool> {
+        let continues = self.inputs.fetch(&mut self.judge, has_room, wait).await?;
+        round.memory.add_read(self.inputs.take_memory());
+        Ok(continues)
     }
 
     fn set_time(&mut self) {
@@ -195,7 +303,7 @@ impl<'a> EngineSession<'a> {
 
     /// The longest wait of the next fetch.
     async fn wait(&mut self) -> Duration {
-        let longest = if self.committed.counts.running == 0 { IDLE_WAIT } else { BUSY_WAIT };
+        let longest = if self.running() == 0 { IDLE_WAIT } else { BUSY_WAIT };
         let Some(due) = self.judge.next_timer() else { return longest };
         let left = due - self.judge.now.steady;
         if left > 0 {
@@ -206,49 +314,59 @@ impl<'a> EngineSession<'a> {
         if is_current { Duration::ZERO } else { longest }
     }
 
-    /// The decisions of one round.
-    async fn decide(&mut self, kept: &KeptMemory, round: &mut RoundMemory) -> PipelineResult<()> {
+    /// Adds the decisions that the fetched records allow to a round.
+    async fn decide(&mut self, round: &mut OpenRound) -> PipelineResult<()> {
+        self.set_time();
         // Other engines may have used the allowance up while this one has waited for its round.
         let instance_bytes = self.instance_bytes();
         let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
-        let running_before = self.running();
-        let running_max = running_before + (spare / NEW_INSTANCE_BYTES) as u64;
-        let mut reads = 0;
-        let mut decisions = 0;
+        let running_max = round.running_before + (spare / NEW_INSTANCE_BYTES) as u64;
         let allowance = self.access.service.produce_allowance(self.access.caller, ROUND_QUOTA_TIME);
         let bytes_max = allowance.map_or(ROUND_BYTES, |bytes| bytes.clamp(1, ROUND_BYTES));
-        while decisions < ROUND_DECISIONS_MAX && self.judge.round_bytes() < bytes_max {
-            match self.decide_one(self.running() >= running_max) {
+        while !round.is_full {
+            match self.decide_one(round, self.running() >= running_max) {
                 Ok(false) => break,
                 Ok(true) => {
-                    decisions += 1;
-                    if !round.covers(self.judge.round_bytes()) {
-                        break;
-                    }
-                    if decisions % DECISIONS_PER_TURN == 0 {
+                    round.decisions += 1;
+                    let bytes = self.judge.round_bytes();
+                    round.is_full = !round.memory.covers(bytes)
+                        || bytes >= bytes_max
+                        || round.decisions >= ROUND_DECISIONS_MAX;
+                    if round.decisions.is_multiple_of(DECISIONS_PER_TURN) {
                         tokio::task::yield_now().await;
                     }
                 }
-                Err(_) if decisions > 0 && (reads >= ROUND_READS_MAX || !round.can_read()) => break,
+                Err(_) if round.is_ahead => break,
+                Err(_)
+                    if round.decisions > 0
+                        && (round.reads >= ROUND_READS_MAX || !round.memory.can_read()) =>
+                {
+                    break;
+                }
                 Err(missing) => {
-                    reads += 1;
-                    round.settle(self.judge.round_bytes());
+                    round.reads += 1;
+                    round.memory.settle(self.judge.round_bytes());
                     match missing {
                         MissingState::Payload(offset) => self.load_payloads(offset).await?,
                         MissingState::Failed(key) => Box::pin(self.load_failed(key)).await?,
                     }
-                    round.add_read(self.payloads.take_memory());
+                    round.memory.add_read(self.payloads.take_memory());
                 }
             }
         }
+        round.memory.settle(self.judge.round_bytes());
         // Before the commit, so that the rounds of other engines see the new instances.
-        let started = self.running().saturating_sub(running_before) as usize;
-        self.memory.keep(instance_bytes + started * NEW_INSTANCE_BYTES + kept.record_bytes);
+        let started = self.running().saturating_sub(round.running_before) as usize;
+        self.memory.keep(instance_bytes + started * NEW_INSTANCE_BYTES + round.kept.record_bytes);
         Ok(())
     }
 
     /// Running instances come before new ones. Returns whether there was anything to decide.
-    fn decide_one(&mut self, is_memory_short: bool) -> Result<bool, MissingState> {
+    fn decide_one(
+        &mut self,
+        round: &OpenRound,
+        is_memory_short: bool,
+    ) -> Result<bool, MissingState> {
         if self.judge.issue_next() {
             return Ok(true);
         }
@@ -267,7 +385,7 @@ impl<'a> EngineSession<'a> {
             return Ok(true);
         }
         self.inputs.note_heard();
-        if self.judge.fire_timer(self.inputs.heard_until)
+        if (!round.is_ahead && self.judge.fire_timer(self.inputs.heard_until))
             || self.judge.store_next_clock()
             || self.judge.issue_deferred()?
         {
@@ -313,70 +431,5 @@ impl<'a> EngineSession<'a> {
         self.payloads.scan(&self.state_topic, FAILED_PARTITION, offsets, &mut add).await?;
         self.judge.add_failed(scan);
         Ok(())
-    }
-
-    async fn commit(&mut self) -> Result<(), RoundFailure> {
-        let floor = self.judge.documents.progress.floor;
-        let writes = self.judge.end_round();
-        let skips = self.judge.take_skips();
-        let documents = &mut self.judge.documents;
-        if writes.records.is_empty() {
-            // Without instances it would move behind the marker of the last commit, which is worth no further one.
-            documents.progress.floor = floor;
-        }
-        self.inputs.store_positions(&mut documents.progress);
-        let mut change = self.writer.next_change();
-        for version in documents.progress.remove_unused_versions() {
-            documents.versions.remove(&version);
-            change = change.remove(&version_key(version));
-        }
-        if self.holds.as_ref().is_none_or(|(_, since)| since.elapsed() >= HOLD_INTERVAL) {
-            let holds = self.inputs.holds(&documents.progress);
-            change.holds = Some(holds)
-                .filter(|holds| self.holds.as_ref().is_none_or(|(held, _)| held != holds));
-        }
-        if writes.records.is_empty()
-            && skips.is_empty()
-            && change.holds.is_none()
-            && documents.progress == self.committed
-        {
-            return Ok(());
-        }
-        let holds = change.holds.clone();
-        let change = change.put(PROGRESS_KEY, stored::encode(&documents.progress));
-        let ends = self.writer.write(&self.judge.targets.topics, &writes).await?;
-        for SkippedTasks { slot, offsets } in skips {
-            let stage = &self.judge.documents.progress.stages[slot].name;
-            Box::pin(self.writer.skip_tasks(stage, offsets)).await;
-        }
-        self.writer.commit(change).await?;
-        self.judge.committed(ends);
-        self.committed.clone_from(&self.judge.documents.progress);
-        if let Some(holds) = holds {
-            self.holds = Some((holds, Instant::now()));
-        }
-        let stages = &self.committed.stages;
-        self.lasting
-            .rejected
-            .retain(|place, _| place.offset >= stages[place.slot].results.get(place.partition));
-        self.count_attempts();
-        Ok(())
-    }
-
-    fn count_attempts(&mut self) {
-        let metrics = self.access.service.metrics().pipelines();
-        let attempts = std::mem::take(&mut self.judge.attempts);
-        metrics.commits.inc();
-        for (outcome, count) in [
-            ("completed", attempts.completed),
-            ("error", attempts.errors),
-            ("refused", attempts.refused),
-            ("timed_out", attempts.timed_out),
-            ("ignored", attempts.ignored),
-        ] {
-            if count > 0 {
-                metrics.attempts.with([outcome]).add(count);
-            }
-        }
     }
 }

@@ -43,6 +43,12 @@ struct EngineSnapshot {
 }
 
 impl EngineBoard {
+    /// Whether [`Self::exchange`] has something to do.
+    pub fn has_news(&self) -> bool {
+        let news = self.0.lock();
+        news.end.is_some() || !news.sightings.is_empty() || news.is_snapshot_wanted
+    }
+
     /// Applies the sightings between two rounds. Returns the result of the session, if it has to end.
     pub fn exchange(
         &self,

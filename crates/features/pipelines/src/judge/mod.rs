@@ -1,7 +1,7 @@
 //! All decisions of an engine, as a function of its inputs. It reads no clock and does no I/O.
 //!
 //! A *round* is a series of decisions. [`PipelineJudge::end_round`] returns their records, which the caller commits with
-//! the judge's progress. A judge whose round has not committed is dropped.
+//! the judge's progress. The next round may begin before that commit. A judge whose round has failed is dropped.
 //!
 //! # Aborted rounds
 //!

@@ -146,13 +146,17 @@ impl RoundWrites {
         }
     }
 
-    /// Removes the records, and returns them with the expected offsets of the payloads.
+    /// Removes the records, and returns them with the expected offsets of the payloads. The next records follow their marker.
     pub fn take(&mut self) -> Self {
         let payloads = TargetPartition::of_state(PAYLOAD_PARTITION);
+        let ends = self.ends.get(&payloads).map(|end| (payloads, *end)).into_iter().collect();
+        for (place, records) in &self.records {
+            *self.ends.entry(*place).or_default() += records.len() as i64 + 1;
+        }
         Self {
             records: std::mem::take(&mut self.records),
             origins: std::mem::take(&mut self.origins),
-            ends: self.ends.get(&payloads).map(|end| (payloads, *end)).into_iter().collect(),
+            ends,
             bytes: std::mem::take(&mut self.bytes),
         }
     }
