@@ -18,7 +18,7 @@ TIMED_TEST = $(TEST) --no-fail-fast --config 'target."cfg(unix)".runner="tests/t
 # `--all-targets` and `--tests` leave these out.
 SUITES := --test suites --test architecture
 SIMULATIONS := --test simulations
-SIMULATE = $(TIMED_TEST) $(SIMULATIONS) --
+SIMULATE = nice -n $(SIM_NICENESS) $(TIMED_TEST) $(SIMULATIONS) --
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 # Prefixes of commands: the first times one as a phase, the second ends a run with its times and failures.
 PHASE = tests/tools/phase.sh $@
@@ -30,8 +30,8 @@ export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
-	programs test-programs librdkafka tools test-tools release-tools simulations sim soak wide fuzz e2e suites faults torture endurance fix verify \
+.PHONY: help run dev build dist check unit test test-phases test-release release-phases client-phases deploy-phases release-suites test-long long-phases \
+	programs test-programs librdkafka tools test-tools release-tools simulations sim-tests sim-hours sim soak wide fuzz e2e suites faults torture endurance fix verify \
 	verify-library rustdoc deny bench scale test-deploy deploy-suites test-install test-kubernetes test-flink library test-bindings
 
 test test-release test-long simulations sim soak wide faults torture endurance: export OPTIMISED ?= 1
@@ -67,10 +67,10 @@ endif
 test: ## Runs the unit tests, the simulations and the end-to-end suites; installs their tools into .tools/
 	@$(REPORT) $(MAKE) test-phases
 
-# Two things at a time, as installations and end-to-end tests often wait.
+# Several things at a time, as installations and end-to-end tests often wait. Simulations have no deadline, and take the idle time.
 test-phases:
 	$(MAKE) --jobs=2 test-tools test-programs
-	$(MAKE) --jobs=2 --keep-going suites unit simulations DEFECTS=0
+	$(MAKE) --jobs=4 --keep-going suites unit sim-tests sim-hours DEFECTS=0 SIM_NICENESS=19
 
 test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from the last release, each client library (RELEASE=0: with the binary of `make test`)
 	@$(REPORT) $(MAKE) release-phases
@@ -78,7 +78,14 @@ test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from
 # The suites are first: they need Cargo's lock, which `make verify` takes later when it runs beside them.
 release-phases:
 	$(MAKE) --jobs=2 release-tools $(PACKAGED_BUILD)
-	$(MAKE) --keep-going release-suites deploy-suites test-bindings test-kubernetes
+	$(MAKE) --jobs=2 --keep-going client-phases deploy-phases
+
+# The tests of each line run in turn: those of the second both write dist/.
+client-phases:
+	$(MAKE) --jobs=1 --keep-going release-suites test-bindings
+
+deploy-phases:
+	$(MAKE) --jobs=1 --keep-going deploy-suites test-kubernetes
 
 release-suites:
 	$(PHASE) $(TEST) --test suites -- --ignored cluster::upgrade clients::smoke
@@ -141,9 +148,14 @@ release-tools: librdkafka
 
 HOURS := 1
 DEFECTS := 1
-simulations: librdkafka ## Runs the tests of crates/testing/sim, with an hour of clusters from the same seeds every time (HOURS=n; DEFECTS=0 plants no defects in clusters)
+SIM_NICENESS := 0
+simulations: sim-tests sim-hours ## Runs the tests of crates/testing/sim, with an hour of clusters from the same seeds every time (HOURS=n; DEFECTS=0 plants no defects in clusters)
+
+sim-tests: librdkafka
 	OTTLA_SIM_DEFECTS=$(DEFECTS) $(PHASE) $(SIMULATE) --skip for_long $(if $(filter 0,$(DEFECTS)),--skip clusters::planted)
-	OTTLA_SIM_FOR=$(HOURS) OTTLA_SIM_SEED=1 tests/tools/phase.sh simulated-hours $(SIMULATE) for_long --nocapture
+
+sim-hours: librdkafka
+	OTTLA_SIM_FOR=$(HOURS) OTTLA_SIM_SEED=1 $(PHASE) $(SIMULATE) for_long --nocapture
 
 sim: librdkafka
 ifdef FOR
