@@ -13,6 +13,7 @@ use std::time::Duration;
 use ottla_client::context::ClientContext;
 use ottla_client::kafka::KafkaClient;
 use ottla_env::Random;
+use ottla_env::simulation::is_simulated;
 use ottla_model::{HostPort, NamespaceName};
 use ottla_node::BucketReader;
 use parking_lot::{Mutex, RecursiveRwLock};
@@ -79,22 +80,19 @@ impl InstanceOwner {
         client: Arc<ClientContext>,
         timeout: Duration,
     ) -> Result<Self> {
+        if is_simulated() && supervisor.is_none() {
+            // A simulated process is one runtime, without threads.
+            let instance = Instance::new(destination, client, timeout, Handle::current());
+            let end = InstanceEnd(Arc::clone(&instance));
+            drop(Handle::current().spawn(async move { end.0.serve(None).await }));
+            return Ok(Self { instance, thread: Mutex::default() });
+        }
         let failed = |error: std::io::Error| {
             Error::new(ErrorKind::Other, format!("cannot start a thread: {error}"))
         };
         let runtime = Builder::new_current_thread().enable_all().thread_name("ottla").build();
         let runtime = runtime.map_err(failed)?;
-        let instance = Arc::new(Instance {
-            destination,
-            client,
-            timeout,
-            process: std::process::id(),
-            nonce: Random::system().u64(),
-            runtime: RecursiveRwLock::new(Some(runtime.handle().clone())),
-            phase: watch::Sender::new(InstancePhase::Open),
-            tasks: Mutex::default(),
-            connections: Mutex::default(),
-        });
+        let instance = Instance::new(destination, client, timeout, runtime.handle().clone());
         let end = InstanceEnd(Arc::clone(&instance));
         let run = move || {
             let stopped = runtime.block_on(end.0.serve(supervisor));
@@ -142,6 +140,25 @@ impl Drop for InstanceEnd {
 }
 
 impl Instance {
+    fn new(
+        destination: Destination,
+        client: Arc<ClientContext>,
+        timeout: Duration,
+        runtime: Handle,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            destination,
+            client,
+            timeout,
+            process: std::process::id(),
+            nonce: Random::system().u64(),
+            runtime: RecursiveRwLock::new(Some(runtime)),
+            phase: watch::Sender::new(InstancePhase::Open),
+            tasks: Mutex::default(),
+            connections: Mutex::default(),
+        })
+    }
+
     /// Runs an operation, until the instance closes.
     pub async fn run<T>(&self, operation: impl Future<Output = Result<T>>) -> Result<T> {
         let mut operation = Box::pin(operation);

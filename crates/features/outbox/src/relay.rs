@@ -1,7 +1,6 @@
 //! The life of a relay: one session after the other, until a fault or a stop.
 
-use std::pin::pin;
-
+use futures_util::future::LocalBoxFuture;
 use ottla_env::delay;
 use ottla_library::Ottla;
 use tokio::sync::watch;
@@ -42,7 +41,7 @@ pub async fn run_relay(
     options.check()?;
     let stopping = watch::Sender::new(false);
     let mut relay = TableRelay { ottla, options, monitor, sink: None, has_connected: false };
-    let mut sessions = pin!(relay.run(&stopping));
+    let mut sessions = relay.boxed_run(&stopping);
     tokio::select! {
         biased;
         () = stop => stopping.send_replace(true),
@@ -66,6 +65,14 @@ struct TableRelay<'a> {
 }
 
 impl<'a> TableRelay<'a> {
+    /// A boxed future is compiled only here, and not in each crate that awaits it.
+    fn boxed_run<'b>(
+        &'b mut self,
+        stopping: &'b watch::Sender<bool>,
+    ) -> LocalBoxFuture<'b, OutboxResult<()>> {
+        Box::pin(self.run(stopping))
+    }
+
     async fn run(&mut self, stopping: &watch::Sender<bool>) -> OutboxResult<()> {
         let begin = Instant::now();
         let mut pause = RETRY_PAUSE_MIN;

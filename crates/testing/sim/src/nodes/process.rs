@@ -8,13 +8,14 @@
 //! A process without turns is frozen; its clock jumps ahead in its next turn, unless it was suspended. A dropped process is
 //! dead: its sockets close, and nothing else of it remains.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ottla_env::simulation;
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::LocalSet;
 use tokio::time::{Instant, advance, sleep_until};
 
 use super::log_lines::set_speaker;
@@ -28,6 +29,8 @@ pub struct Process {
     interface: Rc<Interface>,
     /// `None` only while it is dropped.
     runtime: Option<Runtime>,
+    /// The tasks that are not `Send`, if it has any.
+    local: OnceCell<LocalSet>,
     born: Instant,
     /// Later by the time in which it was suspended.
     born_ms: Cell<u64>,
@@ -52,6 +55,7 @@ impl Process {
         Self {
             interface,
             runtime: Some(runtime),
+            local: OnceCell::new(),
             born,
             born_ms: Cell::new(now_ms),
             is_suspended: Cell::new(false),
@@ -65,6 +69,11 @@ impl Process {
         if let Some(runtime) = &self.runtime {
             drop(runtime.spawn(task));
         }
+    }
+
+    /// The same for a task that is not `Send`.
+    pub fn spawn_local(&self, task: impl Future<Output = ()> + 'static) {
+        drop(self.local.get_or_init(LocalSet::new).spawn_local(task));
     }
 
     /// The number of its tasks that have not ended.
@@ -99,12 +108,16 @@ impl Process {
             self.born_ms.set(self.born_ms.get() + std::mem::take(&mut missed_ms));
         }
         let end = self.born + Duration::from_millis(now_ms - self.born_ms.get());
-        runtime.block_on(async {
+        let turn = async {
             if missed_ms > 0 {
                 advance(Duration::from_millis(missed_ms)).await;
             }
             sleep_until(end).await;
-        });
+        };
+        match self.local.get() {
+            Some(local) => local.block_on(runtime, turn),
+            None => runtime.block_on(turn),
+        }
     }
 }
 
@@ -112,6 +125,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         // Tasks act as this process while they are dropped.
         let _turn = simulation::enter(self.interface.clone());
+        drop(self.local.take());
         drop(self.runtime.take());
     }
 }

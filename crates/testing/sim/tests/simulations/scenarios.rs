@@ -133,6 +133,16 @@ fn a_source_has_exactly_the_records_up_to_its_position() {
 }
 
 #[test]
+fn a_step_engine_writes_each_result_once() {
+    assert_rules_hold(Subject::StepEngines);
+}
+
+#[test]
+fn the_relay_stores_each_committed_row_once() {
+    assert_rules_hold(Subject::Outbox);
+}
+
+#[test]
 fn one_result_of_each_stage_counts_and_no_task_is_early() {
     assert_rules_hold(Subject::Pipelines);
 }

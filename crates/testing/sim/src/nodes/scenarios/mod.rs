@@ -19,6 +19,7 @@ mod clocks;
 mod copies;
 mod events;
 mod growth;
+mod guests;
 mod half_broken;
 mod identities;
 mod inline;
@@ -30,6 +31,7 @@ mod merges;
 mod namespaces;
 mod observer;
 mod outages;
+mod outbox;
 mod pipelines;
 mod restores;
 mod rights;
@@ -39,6 +41,7 @@ mod share;
 mod slow_brokers;
 mod spare_ids;
 mod stale_changes;
+mod step_engines;
 mod steps;
 mod stores;
 pub(super) mod tables;
@@ -123,6 +126,10 @@ pub enum Subject {
     Pipelines,
     /// Ordered appends.
     Appends,
+    /// A stream engine on durable steps.
+    StepEngines,
+    /// The relay of an outbox table.
+    Outbox,
     /// Simultaneous edits of a list config.
     ListEdits,
     /// Changes of topics at a broker with an old view.
@@ -144,7 +151,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 32] = [
+    const ALL: [Self; 34] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -172,6 +179,8 @@ impl Subject {
         Self::Classes,
         Self::Pipelines,
         Self::Appends,
+        Self::StepEngines,
+        Self::Outbox,
         Self::ListEdits,
         Self::StaleChanges,
         Self::SlowBrokers,
@@ -208,6 +217,8 @@ impl Subject {
             Self::Classes => classes::SCENARIOS,
             Self::Pipelines => pipelines::SCENARIOS,
             Self::Appends => appends::SCENARIOS,
+            Self::StepEngines => step_engines::SCENARIOS,
+            Self::Outbox => outbox::SCENARIOS,
             Self::ListEdits => list_edits::SCENARIOS,
             Self::StaleChanges => stale_changes::SCENARIOS,
             Self::SlowBrokers => slow_brokers::SCENARIOS,

@@ -182,6 +182,10 @@ pub enum RuleDefect {
     ClassNotRecorded,
     /// The position of a source is stored before its records are committed.
     PositionStoredApart,
+    /// The commit of a step output lacks the count of its records.
+    StepCountLost,
+    /// A database ends a commit before its synchronous standby has the WAL.
+    StandbyNotAwaited,
     /// The commit of a pipeline lacks its positions, so the next engine lets a second result count.
     ResultCountedTwice,
     /// A stored pipeline lacks one condition of a stage.
@@ -326,6 +330,9 @@ impl ControlPlane for BrokenRule {
                 RuleDefect::ResultCountedTwice | RuleDefect::TaskIssuedEarly,
                 CommandBody::ChangeOwned(change),
             ) => super::pipelines::propose(&*self.inner, self.defect, change.clone()),
+            (RuleDefect::StepCountLost, CommandBody::ChangeOwned(change)) => {
+                self.inner.propose(super::step_engines::without_counts(change.clone()))
+            }
             (RuleDefect::EpochNotCarried, _) => self.inner.propose(command.open().1),
             (RuleDefect::Share(defect), _) => defect.propose(&*self.inner, command),
             (RuleDefect::Switch(defect), _) => defect.propose(&self.inner, command),

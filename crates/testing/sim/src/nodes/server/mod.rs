@@ -361,6 +361,13 @@ impl Server {
         }
     }
 
+    /// The same for a task that is not `Send`.
+    pub fn spawn_local(&self, task: impl Future<Output = ()> + 'static) {
+        if let Some(running) = &self.running {
+            running.process.spawn_local(task);
+        }
+    }
+
     /// The number of tasks in the process.
     pub fn tasks(&self) -> usize {
         self.running.as_ref().map_or(0, |running| running.process.tasks())
