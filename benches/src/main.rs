@@ -33,7 +33,7 @@
 //! | `link` | a link beside MirrorMaker 2: processor time and lag; its memory with 10,000 partitions |
 //! | `link-switch` | the copy, verification and promotion of 5,000 topics, 50,000 partitions and 5,000 groups, 100 ms away |
 //! | `outbox` | the outbox relay beside Debezium: rows per second and memory |
-//! | `pipeline` | a pipeline beside three stages that are chained by hand with transactions: rate and latency |
+//! | `pipeline` | a pipeline beside three stages that are chained by hand with transactions: rate and latency; its CPU for shuffled results |
 //! | `remote` | latency and objects of a cluster's object route, on a store as slow as a remote one |
 //!
 //! A run that names no case has those down to `admin`. The next cases share their servers, in [`three_zones`]:

@@ -6,6 +6,7 @@
 mod by_hand;
 mod clients;
 mod load;
+mod shuffled;
 mod workers;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,9 +20,13 @@ use tokio::task::block_in_place;
 
 use crate::Bench;
 use crate::side::Side;
-use crate::targets::pipeline::{Comparison, LOW_RATE_LATENCY, MODERATE_RATE_LATENCY, RATE};
+use crate::targets::pipeline::{
+    Comparison, LOW_RATE_LATENCY, MODERATE_RATE_LATENCY, ORDERED_CPU, RATE, SHUFFLED_CPU,
+    SHUFFLED_RATIO,
+};
 use by_hand::{BATCHINGS, Batching};
 use load::ChainEnds;
+use shuffled::ResultOrder;
 use workers::RUNNING_BOUNDS;
 
 const STAGES: [&str; 3] = ["first", "second", "third"];
@@ -68,7 +73,7 @@ struct Site {
 pub async fn run(bench: &mut Bench) -> Result<()> {
     let scratch = Scratch::new("bench-pipeline")?;
     let node = Ottla::start_new(&scratch).await?;
-    let site = Site { node, scratch, burst: bench.records / 4 };
+    let mut site = Site { node, scratch, burst: bench.records / 4 };
     for run in 1..=bench.runs {
         println!("pipeline, run {run} of {}", bench.runs);
         // A chain inherits the merges and deletions of the one before it.
@@ -84,6 +89,13 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
         compare(bench, RATE, by_hand.records_per_second, pipeline.records_per_second);
         compare(bench, LOW_RATE_LATENCY, by_hand.low_rate_ms, pipeline.low_rate_ms);
         compare(bench, MODERATE_RATE_LATENCY, by_hand.moderate_rate_ms, pipeline.moderate_rate_ms);
+    }
+    for run in 1..=bench.runs {
+        let ordered = site.cpu_for_results(run, ResultOrder::OfTasks).await?;
+        let shuffled = site.cpu_for_results(run, ResultOrder::Shuffled).await?;
+        bench.report.add(ORDERED_CPU, Side::Ottla, ordered);
+        bench.report.add(SHUFFLED_CPU, Side::Ottla, shuffled);
+        bench.report.add(SHUFFLED_RATIO, Side::Ottla, shuffled / ordered);
     }
     drop(site.node);
     site.scratch.done();
