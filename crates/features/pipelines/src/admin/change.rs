@@ -6,7 +6,7 @@ use super::failed::{self, FailedAction};
 use super::{give_up, overrule, take_over, topics};
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::RoundWrites;
-use crate::limits::{QUEUED_MAX, TAKEOVER_ATTEMPTS_MAX};
+use crate::limits::{BATCH_BYTES, QUEUED_MAX, TAKEOVER_ATTEMPTS_MAX};
 use crate::log::{PipelineAccess, PipelineWriter};
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{self, PROGRESS_KEY, PipelineDocuments, WRITER_KEY, version_key};
@@ -27,8 +27,9 @@ pub(super) struct InstancePlan {
 }
 
 impl InstancePlan {
-    pub fn new(documents: PipelineDocuments) -> Self {
-        Self { documents, writes: RoundWrites::default(), handled: FailedHandled::default() }
+    /// `bytes_max` is `max.message.bytes` of the state topic.
+    fn new(documents: PipelineDocuments, bytes_max: usize) -> Self {
+        Self { documents, writes: RoundWrites::new([bytes_max]), handled: FailedHandled::default() }
     }
 
     /// Checks that further instances may wait for room.
@@ -49,7 +50,8 @@ pub(super) async fn perform(
     let id = access.names.transactional_id();
     topics::require(access, AclOperation::Write, ResourceType::TransactionalId, &id)?;
     // A request that changes nothing leaves the engine alone.
-    let preview = plan(access, access.documents().await?, change).await?;
+    let preview =
+        plan(access, InstancePlan::new(access.documents().await?, BATCH_BYTES), change).await?;
     if preview.handled.instances == 0 {
         return Ok(preview.handled);
     }
@@ -58,10 +60,7 @@ pub(super) async fn perform(
     let mut attempts = 1;
     loop {
         let (mut writer, documents) = take_over(access).await?;
-        let handled = match plan(access, documents, change).await {
-            Ok(plan) => Box::pin(commit(access, &mut writer, plan)).await,
-            Err(error) => Err(error),
-        };
+        let handled = Box::pin(commit(access, &mut writer, documents, change)).await;
         let error = match handled {
             Ok(handled) => return Ok(handled),
             Err(error) => error,
@@ -78,31 +77,31 @@ pub(super) async fn perform(
 
 async fn plan(
     access: PipelineAccess<'_>,
-    documents: PipelineDocuments,
+    empty: InstancePlan,
     change: InstanceChange<'_>,
 ) -> PipelineResult<InstancePlan> {
     match change {
         InstanceChange::OfFailed(selection, action) => {
-            Box::pin(failed::plan(access, documents, selection, action)).await
+            Box::pin(failed::plan(access, empty, selection, action)).await
         }
         InstanceChange::Fail { id, reason } => {
-            Box::pin(overrule::plan_failure(access, documents, id, reason)).await
+            Box::pin(overrule::plan_failure(access, empty, id, reason)).await
         }
-        InstanceChange::Rerun { id } => Box::pin(overrule::plan_rerun(access, documents, id)).await,
+        InstanceChange::Rerun { id } => Box::pin(overrule::plan_rerun(access, empty, id)).await,
     }
 }
 
 async fn commit(
     access: PipelineAccess<'_>,
     writer: &mut PipelineWriter<'_>,
-    plan: InstancePlan,
+    documents: PipelineDocuments,
+    change: InstanceChange<'_>,
 ) -> PipelineResult<FailedHandled> {
-    let InstancePlan { mut documents, writes, handled } = plan;
     let (state, _) = access.state(&documents).await?;
-    writer
-        .write(&[access.target(&state).await?], &writes)
-        .await
-        .map_err(|failure| failure.error)?;
+    let state = access.target(&state).await?;
+    let empty = InstancePlan::new(documents, state.bytes_max);
+    let InstancePlan { mut documents, writes, handled } = plan(access, empty, change).await?;
+    writer.write(&[state], writes).await.map_err(|failure| failure.error)?;
     let mut change = writer.next_change().remove(WRITER_KEY);
     for version in documents.progress.remove_unused_versions() {
         change = change.remove(&version_key(version));

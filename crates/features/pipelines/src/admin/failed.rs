@@ -11,8 +11,7 @@ use crate::limits::HANDLED_INSTANCES_MAX;
 use crate::log::PipelineAccess;
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, InstanceRecord, PipelineDocuments, RUNNING_PARTITION,
-    StagePhase,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, RUNNING_PARTITION, StagePhase,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,18 +52,20 @@ impl Pipelines {
 
 pub(super) async fn plan(
     access: PipelineAccess<'_>,
-    documents: PipelineDocuments,
+    mut plan: InstancePlan,
     selection: &FailedSelection,
     action: FailedAction,
 ) -> PipelineResult<InstancePlan> {
-    let only = selection.instance.as_deref().map(|id| parse_id(&documents, id)).transpose()?;
+    let only = selection.instance.as_deref().map(|id| parse_id(&plan.documents, id)).transpose()?;
     let cursor = selection
         .cursor
         .as_deref()
         .map(|id| InstanceId::parse(id, None).ok_or_else(invalid_cursor));
-    let slot =
-        selection.from_stage.as_deref().map(|stage| find_slot(&documents, stage)).transpose()?;
-    let mut plan = InstancePlan::new(documents);
+    let slot = selection
+        .from_stage
+        .as_deref()
+        .map(|stage| find_slot(&plan.documents, stage))
+        .transpose()?;
     if action == FailedAction::Retry {
         plan.check_queue()?;
     }
@@ -116,11 +117,15 @@ impl InstancePlan {
             let failed = &mut progress.stages[stage.slot].failed;
             *failed = failed.saturating_sub(1);
         }
-        self.writes.push_state(FAILED_PARTITION, key.encode(), None);
+        self.writes.push_state(FAILED_PARTITION, &key.encode(), None);
         if action == FailedAction::Retry {
             record.retry(version, from, now);
             progress.counts.queued += 1;
-            self.writes.push_state(RUNNING_PARTITION, key.encode(), Some(stored::encode(&record)));
+            self.writes.push_state(
+                RUNNING_PARTITION,
+                &key.encode(),
+                Some(&stored::encode(&record)),
+            );
         } else {
             progress.release_version(record.version);
             self.writes.remove_payloads(key, version);

@@ -369,7 +369,7 @@ mod tests {
     fn pages_of_a_full_scan_miss_no_instance() {
         let count = SCAN_INSTANCES_MAX as i64 + 10;
         let record = |offset, value: Option<&'static [u8]>| LogRecord {
-            key: Some(key(offset).encode()),
+            key: Some(key(offset).encode().into()),
             value: value.map(Bytes::from_static),
             ..LogRecord::default()
         };

@@ -7,13 +7,13 @@ use super::Pipelines;
 use super::change::{InstanceChange, InstancePlan, perform};
 use super::instances::{InstanceScan, find_completed, parse_id};
 use crate::error::{PipelineError, PipelineResult};
-use crate::judge::{RoundWrites, TargetPartition, TargetTopics};
+use crate::judge::{TargetPartition, TargetTopics};
 use crate::log::{LogReader, PipelineAccess};
 use crate::messages::{LogRecord, source_json};
 use crate::reports::InstanceEventKind;
 use crate::stored::{
     self, FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
-    PipelineDocuments, RUNNING_PARTITION, StagePhase, payload_key, shortened,
+    RUNNING_PARTITION, StagePhase, payload_key, shortened,
 };
 
 const FAILED_BY_OPERATOR: &str = "an operator has failed the instance";
@@ -43,12 +43,13 @@ impl Pipelines {
 
 pub(super) async fn plan_failure(
     access: PipelineAccess<'_>,
-    documents: PipelineDocuments,
+    mut plan: InstancePlan,
     id: &str,
     reason: Option<&str>,
 ) -> PipelineResult<InstancePlan> {
-    let key = parse_id(&documents, id)?;
-    let found = InstanceScan::find(access, &documents, RUNNING_PARTITION, key).await?;
+    let documents = &plan.documents;
+    let key = parse_id(documents, id)?;
+    let found = InstanceScan::find(access, documents, RUNNING_PARTITION, key).await?;
     let mut record = found.ok_or_else(|| {
         PipelineError::not_found(format!(
             "no running instance has the id {key}: see `ottla pipeline instances`"
@@ -60,7 +61,6 @@ pub(super) async fn plan_failure(
     let version = version.cloned().ok_or_else(unfit)?;
     let reason = reason
         .map_or(FAILED_BY_OPERATOR.to_owned(), |reason| format!("{FAILED_BY_OPERATOR}: {reason}"));
-    let mut plan = InstancePlan::new(documents);
     let progress = &mut plan.documents.progress;
     for (position, edges) in version.graph.stages.iter().enumerate() {
         let is_due = edges.predecessors.iter().all(|before| record.stages[*before].is_completed());
@@ -89,22 +89,23 @@ pub(super) async fn plan_failure(
     };
     *left = left.saturating_sub(1);
     counts.failed += 1;
-    plan.writes.push_state(RUNNING_PARTITION, key.encode(), None);
-    plan.writes.push_state(FAILED_PARTITION, key.encode(), Some(stored::encode(&record)));
+    plan.writes.push_state(RUNNING_PARTITION, &key.encode(), None);
+    plan.writes.push_state(FAILED_PARTITION, &key.encode(), Some(&stored::encode(&record)));
     plan.handled.instances = 1;
     Ok(plan)
 }
 
 pub(super) async fn plan_rerun(
     access: PipelineAccess<'_>,
-    documents: PipelineDocuments,
+    mut plan: InstancePlan,
     id: &str,
 ) -> PipelineResult<InstancePlan> {
-    let key = parse_id(&documents, id)?;
+    let documents = &plan.documents;
+    let key = parse_id(documents, id)?;
     for (partition, state) in
         [(RUNNING_PARTITION, "is running"), (FAILED_PARTITION, "has failed: retry it")]
     {
-        if InstanceScan::find(access, &documents, partition, key).await?.is_some() {
+        if InstanceScan::find(access, documents, partition, key).await?.is_some() {
             return Err(PipelineError::conflict(format!("instance {key} {state}")));
         }
     }
@@ -115,9 +116,9 @@ pub(super) async fn plan_rerun(
     })?;
     let version = documents.present().clone();
     let source = Box::pin(source_record(access, &version.definition.source, key)).await?;
-    let json = source_json(&version.definition, key.partition, &source).into();
-    let payload = stored::encode(&KeptSource { key: source.key, json });
-    let (state, bounds) = access.state(&documents).await?;
+    let json = source_json(&version.definition, key.partition, &source);
+    let payload = KeptSource { key: source.key.as_deref(), json: &json }.encode();
+    let (state, bounds) = access.state(documents).await?;
     let targets =
         TargetTopics { topics: vec![access.target(&state).await?], ..TargetTopics::default() };
     if !targets.fits_state(payload.len()) {
@@ -125,18 +126,17 @@ pub(super) async fn plan_rerun(
             "the source record of instance {key} is too large"
         )));
     }
-    let mut plan = InstancePlan::new(documents);
     plan.check_queue()?;
     let end = bounds[PAYLOAD_PARTITION as usize].high_watermark.0;
-    plan.writes = RoundWrites::after([(TargetPartition::of_state(PAYLOAD_PARTITION), end)].into());
+    plan.writes.set_end(TargetPartition::of_state(PAYLOAD_PARTITION), end);
     let progress = &mut plan.documents.progress;
     let mut record = InstanceRecord {
         run: completed.run.saturating_add(1),
         is_queued: true,
         source: Some(plan.writes.push_state(
             PAYLOAD_PARTITION,
-            payload_key(key, None),
-            Some(payload),
+            &payload_key(key, None),
+            Some(&payload),
         )),
         events: completed.events,
         ..InstanceRecord::new(progress.version, &version, completed.started)
@@ -148,7 +148,7 @@ pub(super) async fn plan_rerun(
     }
     progress.counts.queued += 1;
     *progress.versions.entry(progress.version).or_default() += 1;
-    plan.writes.push_state(RUNNING_PARTITION, key.encode(), Some(stored::encode(&record)));
+    plan.writes.push_state(RUNNING_PARTITION, &key.encode(), Some(&stored::encode(&record)));
     plan.handled.instances = 1;
     Ok(plan)
 }

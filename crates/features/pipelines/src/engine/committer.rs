@@ -63,7 +63,7 @@ impl<'a> RoundCommitter<'a> {
         let writes = judge.end_round();
         let skips = judge.take_skips();
         let documents = &mut judge.documents;
-        if writes.records.is_empty() {
+        if writes.is_empty() {
             // Without instances it would move behind the marker of the last commit, which is worth no further one.
             documents.progress.floor = floor;
         }
@@ -77,7 +77,7 @@ impl<'a> RoundCommitter<'a> {
             change.holds = Some(inputs.holds(&documents.progress))
                 .filter(|holds| self.holds.as_ref().is_none_or(|(held, _)| held != holds));
         }
-        if writes.records.is_empty()
+        if writes.is_empty()
             && skips.is_empty()
             && change.holds.is_none()
             && documents.progress == self.committed
@@ -105,7 +105,7 @@ impl<'a> RoundCommitter<'a> {
 
     async fn try_commit(&mut self, round: SealedRound) -> Result<CommittedEnds, RoundFailure> {
         let SealedRound { writes, skips, change, progress, attempts, memory } = round;
-        let ends = self.writer.write(&self.topics, &writes).await?;
+        let ends = self.writer.write(&self.topics, writes).await?;
         for SkippedTasks { slot, offsets } in skips {
             Box::pin(self.writer.skip_tasks(&progress.stages[slot].name, offsets)).await;
         }

@@ -58,8 +58,6 @@ pub(super) struct EngineSession<'a> {
 struct OpenRound {
     memory: RoundMemory,
     kept: KeptMemory,
-    /// The running instances before it.
-    running_before: u64,
     decisions: usize,
     /// Its reads of the state topic.
     reads: usize,
@@ -170,7 +168,6 @@ impl<'a> EngineSession<'a> {
         OpenRound {
             memory: RoundMemory::new(&self.memory),
             kept: self.trim_kept(),
-            running_before: self.running(),
             decisions: 0,
             reads: 0,
             is_full: false,
@@ -318,9 +315,8 @@ impl<'a> EngineSession<'a> {
     async fn decide(&mut self, round: &mut OpenRound) -> PipelineResult<()> {
         self.set_time();
         // Other engines may have used the allowance up while this one has waited for its round.
-        let instance_bytes = self.instance_bytes();
-        let spare = self.memory.kept_allowance().saturating_sub(instance_bytes);
-        let running_max = round.running_before + (spare / NEW_INSTANCE_BYTES) as u64;
+        let spare = self.memory.kept_allowance().saturating_sub(self.instance_bytes());
+        let running_max = self.running() + (spare / NEW_INSTANCE_BYTES) as u64;
         let allowance = self.access.service.produce_allowance(self.access.caller, ROUND_QUOTA_TIME);
         let bytes_max = allowance.map_or(ROUND_BYTES, |bytes| bytes.clamp(1, ROUND_BYTES));
         while !round.is_full {
@@ -356,8 +352,7 @@ impl<'a> EngineSession<'a> {
         }
         round.memory.settle(self.judge.round_bytes());
         // Before the commit, so that the rounds of other engines see the new instances.
-        let started = self.running().saturating_sub(round.running_before) as usize;
-        self.memory.keep(instance_bytes + started * NEW_INSTANCE_BYTES + round.kept.record_bytes);
+        self.memory.keep(self.instance_bytes() + round.kept.record_bytes);
         Ok(())
     }
 

@@ -35,7 +35,7 @@ impl PipelineJudge {
             StagePhase::Timed(TaskClock { place, due, holder, is_skipped, is_extended })
         });
         if std::mem::replace(&mut stage.phase, phase) != phase {
-            self.instances.put(instance.key, instance.record);
+            self.instances.put(instance.key, instance.record, &mut self.writes);
         }
         true
     }

@@ -64,7 +64,7 @@ impl PipelineJudge {
             || (is_of_run && attempt > 1);
         if is_notable && instance.record.note_late(slot, late) {
             match is_running {
-                true => self.instances.put(instance.key, instance.record),
+                true => self.instances.put(instance.key, instance.record, &mut self.writes),
                 false => self.write_failed(instance.key, Some(&instance.record)),
             }
         }
@@ -84,8 +84,8 @@ impl PipelineJudge {
     /// Writes the record of a failed instance, or its tombstone.
     pub(super) fn write_failed(&mut self, key: InstanceId, record: Option<&InstanceRecord>) {
         let value = record.map(stored::encode);
-        self.failed.note_written(key, value.clone());
-        self.writes.push_state(FAILED_PARTITION, key.encode(), value);
+        self.writes.push_state(FAILED_PARTITION, &key.encode(), value.as_deref());
+        self.failed.note_written(key, value);
     }
 
     /// Whether a result would complete a stage in any stored version.

@@ -2,27 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-
 use super::{RoundWrites, TargetPartition};
 use crate::limits::{INSTANCE_OVERHEAD_BYTES, RECOVERY_OFFSETS_MIN, RECOVERY_OFFSETS_PER_INSTANCE};
 use crate::stored::{self, InstanceId, InstanceRecord, RUNNING_PARTITION};
 
-/// The running and the queued instances. Between rounds they are encoded, which needs a fifth of the memory.
+/// The running and the queued instances. They are encoded, which needs a fifth of the memory.
 #[derive(Default)]
 pub(super) struct RunningInstances {
     written: BTreeMap<InstanceId, WrittenInstance>,
     /// The same, by the offsets of their last records.
     by_offset: BTreeMap<i64, InstanceId>,
-    /// The changes of this round. `None`: it has ended.
-    changed: BTreeMap<InstanceId, Option<InstanceRecord>>,
+    /// The last change, which is not written yet. The next decision usually changes the same instance again.
+    latest: Option<(InstanceId, InstanceRecord)>,
     written_bytes: usize,
-    changed_bytes: usize,
+    /// The records of this round.
+    changes: usize,
+    buffer: Vec<u8>,
 }
 
 struct WrittenInstance {
     offset: i64,
-    value: Bytes,
+    value: Box<[u8]>,
 }
 
 impl RunningInstances {
@@ -30,53 +30,47 @@ impl RunningInstances {
         self.written_bytes + self.written.len() * INSTANCE_OVERHEAD_BYTES
     }
 
-    /// About the bytes that the changes of this round write.
-    pub fn changed_bytes(&self) -> usize {
-        self.changed_bytes
-    }
-
     pub fn is_empty(&self) -> bool {
-        self.written.is_empty() && self.changed.is_empty()
+        self.written.is_empty() && self.latest.is_none()
     }
 
     pub fn contains(&self, key: InstanceId) -> bool {
-        self.changed.get(&key).map_or_else(|| self.written.contains_key(&key), Option::is_some)
+        self.latest_of(key).is_some() || self.written.contains_key(&key)
     }
 
     pub fn get(&self, key: InstanceId) -> Option<InstanceRecord> {
-        if let Some(changed) = self.changed.get(&key) {
-            return changed.clone();
+        if let Some(record) = self.latest_of(key) {
+            return Some(record.clone());
         }
         let value = &self.written.get(&key)?.value;
         Some(stored::decode(value, "instance").expect("the recovery has checked each record"))
     }
 
-    pub fn put(&mut self, key: InstanceId, record: InstanceRecord) {
-        let errors = record.stages.iter().flat_map(|stage| &stage.error);
-        let details = record.events.iter().flat_map(|event| &event.detail);
-        let texts: usize = errors.chain(details).map(String::len).sum();
-        let bytes = 64 + 16 * (record.stages.len() + record.events.len()) + texts;
-        if self.changed.insert(key, Some(record)).is_none() {
-            self.changed_bytes += bytes;
+    pub fn put(&mut self, key: InstanceId, record: InstanceRecord, writes: &mut RoundWrites) {
+        if self.latest_of(key).is_none() {
+            self.write_latest(writes);
         }
+        self.latest = Some((key, record));
     }
 
-    pub fn remove(&mut self, key: InstanceId) {
-        self.changed.insert(key, None);
+    pub fn remove(&mut self, key: InstanceId, writes: &mut RoundWrites) {
+        self.latest.take_if(|(latest, _)| *latest == key);
+        self.changes += 1;
+        self.write(key, None, writes);
     }
 
     /// The last records, the oldest first.
-    pub fn in_order(&self) -> impl Iterator<Item = (InstanceId, &Bytes)> {
-        self.by_offset.values().map(|key| (*key, &self.written[key].value))
+    pub fn in_order(&self) -> impl Iterator<Item = (InstanceId, &[u8])> {
+        self.by_offset.values().map(|key| (*key, &*self.written[key].value))
     }
 
     /// Notes a record of the running partition. `None` is a tombstone.
-    pub fn note_written(&mut self, key: InstanceId, offset: i64, value: Option<Bytes>) {
+    pub fn note_written(&mut self, key: InstanceId, offset: i64, value: Option<&[u8]>) {
         let replaced = match value {
             Some(value) => {
                 self.written_bytes += value.len();
                 self.by_offset.insert(offset, key);
-                self.written.insert(key, WrittenInstance { offset, value })
+                self.written.insert(key, WrittenInstance { offset, value: value.into() })
             }
             None => self.written.remove(&key),
         };
@@ -86,14 +80,10 @@ impl RunningInstances {
         }
     }
 
-    /// Writes the changes of this round, and returns the offset from which a recovery then reads.
-    pub fn write_changes(&mut self, writes: &mut RoundWrites) -> i64 {
-        let changed = std::mem::take(&mut self.changed);
-        let mut copies = 2 * changed.len();
-        self.changed_bytes = 0;
-        for (key, record) in changed {
-            self.write(key, record.as_ref().map(stored::encode), writes);
-        }
+    /// Writes the rest of a round, and returns the offset from which a recovery then reads.
+    pub fn end_round(&mut self, writes: &mut RoundWrites) -> i64 {
+        self.write_latest(writes);
+        let mut copies = 2 * std::mem::take(&mut self.changes);
         let window =
             RECOVERY_OFFSETS_MIN + RECOVERY_OFFSETS_PER_INSTANCE * self.written.len() as i64;
         loop {
@@ -104,12 +94,26 @@ impl RunningInstances {
             }
             // One slow instance would otherwise make a recovery read all that has happened since its last change.
             copies -= 1;
-            self.write(key, Some(self.written[&key].value.clone()), writes);
+            let value = self.written[&key].value.clone();
+            self.write(key, Some(&value), writes);
         }
     }
 
-    fn write(&mut self, key: InstanceId, value: Option<Bytes>, writes: &mut RoundWrites) {
-        let offset = writes.push_state(RUNNING_PARTITION, key.encode(), value.clone());
+    fn latest_of(&self, key: InstanceId) -> Option<&InstanceRecord> {
+        self.latest.as_ref().filter(|(latest, _)| *latest == key).map(|(_, record)| record)
+    }
+
+    fn write_latest(&mut self, writes: &mut RoundWrites) {
+        let Some((key, record)) = self.latest.take() else { return };
+        let mut buffer = std::mem::take(&mut self.buffer);
+        stored::encode_into(&record, &mut buffer);
+        self.changes += 1;
+        self.write(key, Some(&buffer), writes);
+        self.buffer = buffer;
+    }
+
+    fn write(&mut self, key: InstanceId, value: Option<&[u8]>, writes: &mut RoundWrites) {
+        let offset = writes.push_state(RUNNING_PARTITION, &key.encode(), value);
         self.note_written(key, offset, value);
     }
 }

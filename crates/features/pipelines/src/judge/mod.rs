@@ -65,8 +65,8 @@ use crate::limits::RUNNING_GUARANTEED;
 use crate::messages::{LogRecord, is_of_type, source_json};
 use crate::reports::{InstanceEventKind, StageHealth};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
-    PipelineDocuments, PipelineVersion, StagePhase, StageRun, TaskClock, payload_key, shortened,
+    FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION, PipelineDocuments,
+    PipelineVersion, StagePhase, StageRun, TaskClock, payload_key, shortened,
 };
 
 /// The present time, in milliseconds.
@@ -138,7 +138,7 @@ struct OpenInstance {
 impl PipelineJudge {
     /// About the bytes that the round writes so far.
     pub fn round_bytes(&self) -> usize {
-        self.writes.bytes() + self.instances.changed_bytes()
+        self.writes.bytes()
     }
 
     /// Whether another instance may run. `is_memory_short`: its instances have all the memory that it may keep.
@@ -175,12 +175,10 @@ impl PipelineJudge {
         progress.counts.running += 1;
         *progress.versions.entry(progress.version).or_default() += 1;
         let mut record = InstanceRecord::new(progress.version, &version, self.now.wall);
-        let json = source_json(&version.definition, partition, source).into();
-        let payload = stored::encode(&KeptSource { key: source.key.clone(), json });
+        let json = source_json(&version.definition, partition, source);
+        let payload = KeptSource { key: source.key.as_deref(), json: &json }.encode();
         if self.targets.fits_state(payload.len()) {
-            let offset = self.keep_payload(key, None, payload);
-            self.payloads.insert_key(offset, source.key.as_deref());
-            record.source = Some(offset);
+            record.source = Some(self.keep_payload(key, None, payload));
         }
         self.settle(OpenInstance { key, record, version });
     }
@@ -255,14 +253,14 @@ impl PipelineJudge {
 
     /// The records of the decisions since the last call.
     pub fn end_round(&mut self) -> RoundWrites {
-        self.documents.progress.floor = self.instances.write_changes(&mut self.writes);
+        self.documents.progress.floor = self.instances.end_round(&mut self.writes);
         self.failed.end_round();
         self.writes.take()
     }
 
     /// Notes the commit of a round, with the offset behind its marker in each partition.
     pub fn committed(&mut self, ends: impl IntoIterator<Item = (TargetPartition, i64)>) {
-        self.writes.ends.extend(ends);
+        ends.into_iter().for_each(|(place, end)| self.writes.set_end(place, end));
         if self.instances.is_empty() {
             self.payloads.trim(0);
         }
@@ -270,7 +268,7 @@ impl PipelineJudge {
 
     /// The offset behind the committed records of the failed partition.
     pub fn failed_end(&self) -> i64 {
-        self.writes.ends.get(&TargetPartition::of_state(FAILED_PARTITION)).copied().unwrap_or(0)
+        self.writes.first_offset(TargetPartition::of_state(FAILED_PARTITION))
     }
 
     fn stage_with_timers(&mut self, slot: usize) -> (&mut StageTasks, LaneTimers<'_>) {
@@ -293,15 +291,10 @@ impl PipelineJudge {
         Some((instance, position))
     }
 
-    fn keep_payload(
-        &mut self,
-        instance: InstanceId,
-        slot: Option<usize>,
-        payload: bytes::Bytes,
-    ) -> i64 {
+    fn keep_payload(&mut self, instance: InstanceId, slot: Option<usize>, payload: Vec<u8>) -> i64 {
         let key = payload_key(instance, slot);
-        let offset = self.writes.push_state(PAYLOAD_PARTITION, key, Some(payload.clone()));
-        self.payloads.insert_written(offset, payload);
+        let offset = self.writes.push_state(PAYLOAD_PARTITION, &key, Some(&payload));
+        self.payloads.insert_written(offset, payload, slot.is_none());
         offset
     }
 
@@ -349,7 +342,7 @@ impl PipelineJudge {
     fn settle(&mut self, instance: OpenInstance) {
         let OpenInstance { key, mut record, version } = instance;
         if record.is_queued {
-            return self.instances.put(key, record);
+            return self.instances.put(key, record, &mut self.writes);
         }
         for (position, edges) in version.graph.stages.iter().enumerate() {
             let is_met =
@@ -365,9 +358,9 @@ impl PipelineJudge {
             }
         }
         if record.stages.iter().any(StageRun::is_active) {
-            return self.instances.put(key, record);
+            return self.instances.put(key, record, &mut self.writes);
         }
-        self.instances.remove(key);
+        self.instances.remove(key, &mut self.writes);
         let progress = &mut self.documents.progress;
         progress.counts.running -= 1;
         if record.stages.iter().all(StageRun::is_completed) {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::MissingState;
 use crate::limits::{CACHED_KEY_BYTES_MAX, READ_PAYLOAD_BYTES};
+use crate::stored::KeptSource;
 
 /// The memory of a cached payload or key besides its bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -15,13 +16,25 @@ type CachedBytes = Option<Bytes>;
 
 #[derive(Default)]
 pub(crate) struct PayloadCache {
-    written: CachedEntries,
+    written: BTreeMap<i64, WrittenPayload>,
+    written_bytes: usize,
     /// Apart from the written ones, so that a read does not displace those.
     read: CachedEntries,
     /// The offsets of `read`, the oldest first.
     read_order: VecDeque<i64>,
-    /// The keys of source records. A result needs nothing else, so results in any order cause no read.
+    /// The keys of the source records that `written` lacks. A result needs nothing else, so results in any order cause no read.
     keys: CachedEntries,
+}
+
+struct WrittenPayload {
+    value: Vec<u8>,
+    is_source: bool,
+}
+
+impl WrittenPayload {
+    fn weight(&self) -> usize {
+        ENTRY_OVERHEAD_BYTES + self.value.len()
+    }
 }
 
 #[derive(Default)]
@@ -52,8 +65,11 @@ impl CachedEntries {
 }
 
 impl PayloadCache {
-    pub(super) fn insert_written(&mut self, offset: i64, value: Bytes) {
-        self.written.insert(offset, Some(value));
+    pub(super) fn insert_written(&mut self, offset: i64, value: Vec<u8>, is_source: bool) {
+        let payload = WrittenPayload { value, is_source };
+        self.written_bytes += payload.weight();
+        let replaced = self.written.insert(offset, payload);
+        assert!(replaced.is_none(), "each payload has an offset of its own");
     }
 
     /// Without an effect if it has that payload.
@@ -71,9 +87,11 @@ impl PayloadCache {
         }
     }
 
-    pub(super) fn get(&self, offset: i64) -> Result<Option<&Bytes>, MissingState> {
-        let found = self.written.values.get(&offset).or_else(|| self.read.values.get(&offset));
-        found.map(Option::as_ref).ok_or(MissingState::Payload(offset))
+    pub(super) fn get(&self, offset: i64) -> Result<Option<&[u8]>, MissingState> {
+        if let Some(written) = self.written.get(&offset) {
+            return Ok(Some(&written.value));
+        }
+        self.read.values.get(&offset).map(Option::as_deref).ok_or(MissingState::Payload(offset))
     }
 
     /// The key of the source record in a payload, if it is cached.
@@ -83,25 +101,35 @@ impl PayloadCache {
 
     /// Drops a payload of a completed instance.
     pub(super) fn remove(&mut self, offset: i64) {
-        self.written.remove(offset);
+        self.written_bytes -= self.written.remove(&offset).map_or(0, |payload| payload.weight());
         self.keys.remove(offset);
     }
 
     pub fn bytes(&self) -> usize {
-        self.written.bytes + self.read.bytes + self.keys.bytes
+        self.written_bytes + self.read.bytes + self.keys.bytes
     }
 
     /// Drops the oldest payloads beyond a bound, and then keys. Only between two rounds.
     pub fn trim(&mut self, bytes_max: usize) {
         self.keys.trim(bytes_max);
         let left = bytes_max - self.keys.bytes;
-        let read_max = left.saturating_sub(self.written.bytes).max(READ_PAYLOAD_BYTES.min(left));
+        let read_max = left.saturating_sub(self.written_bytes).max(READ_PAYLOAD_BYTES.min(left));
         while self.read.bytes > read_max
             && let Some(offset) = self.read_order.pop_front()
         {
             self.read.remove(offset);
         }
-        self.written.trim(left - self.read.bytes);
+        while self.bytes() > bytes_max
+            && let Some((offset, payload)) = self.written.pop_first()
+        {
+            self.written_bytes -= payload.weight();
+            if payload.is_source
+                && let Some(source) = KeptSource::decode(&payload.value)
+            {
+                self.insert_key(offset, source.key);
+            }
+        }
+        self.keys.trim(bytes_max - self.read.bytes);
     }
 }
 

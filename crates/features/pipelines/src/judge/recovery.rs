@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
-
 use super::failed::FailedInstances;
 use super::memory::RunningInstances;
 use super::payloads::PayloadCache;
@@ -26,12 +24,7 @@ pub(crate) struct RecoveredInstances(RunningInstances);
 impl RecoveredInstances {
     pub fn add(&mut self, record: &LogRecord) {
         if let Some(key) = record.key.as_deref().and_then(InstanceId::decode) {
-            // A slice would keep its whole batch in memory.
-            self.0.note_written(
-                key,
-                record.offset,
-                record.value.as_deref().map(Bytes::copy_from_slice),
-            );
+            self.0.note_written(key, record.offset, record.value.as_deref());
         }
     }
 }
@@ -55,6 +48,8 @@ impl PipelineJudge {
             let tasks = topic.map(|topic| StageTasks::new(topic.tag(), topic.partitions));
             stages.push(tasks.unwrap_or_default());
         }
+        let mut writes = RoundWrites::new(targets.topics.iter().map(|topic| topic.bytes_max));
+        ends.into_iter().for_each(|(place, end)| writes.set_end(place, end));
         Self {
             documents,
             targets,
@@ -68,7 +63,7 @@ impl PipelineJudge {
             timers: TaskTimers::default(),
             ready: ReadyTasks::default(),
             queued: VecDeque::new(),
-            writes: RoundWrites::after(ends),
+            writes,
             nonce,
         }
     }

@@ -8,9 +8,12 @@
 //! | answers an earlier attempt otherwise | ignored |
 //! | has an error, or is refused | ends the attempt |
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use ottla_model::printable;
-use ottla_service::records::{NewRecord, Partitioner};
+use ottla_service::records::Partitioner;
+use ottla_wire::fetched::FetchedRecord;
 
 use super::lane::LaneTask;
 use super::tasks::PayloadObstacle;
@@ -19,10 +22,10 @@ use super::writes::record_bytes;
 use super::{MissingState, OpenInstance, PipelineJudge, TargetPartition};
 use crate::messages::{LogRecord, ReportedOutput, TaskToken, WorkerReport, WorkerResult};
 use crate::reports::{InstanceEventKind, PipelineNotice};
-use crate::stored::{self, KeptOutput, StagePhase, TaskPlace, shortened};
+use crate::stored::{KeptOutput, StagePhase, TaskPlace, shortened};
 
-const INSTANCE_HEADER: Bytes = Bytes::from_static(b"ottla.instance");
-const RUN_HEADER: Bytes = Bytes::from_static(b"ottla.run");
+const INSTANCE_HEADER: &[u8] = b"ottla.instance";
+const RUN_HEADER: &[u8] = b"ottla.run";
 
 /// The record of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,15 +36,36 @@ pub(crate) struct ResultPlace {
 }
 
 /// The outputs of a result, which their topics accept as far as that is known.
-pub(super) struct CheckedOutputs {
-    published: Vec<(TargetPartition, NewRecord)>,
+pub(super) struct CheckedOutputs<'a> {
+    published: Vec<(TargetPartition, PublishedOutput<'a>)>,
     /// The payload, if another stage needs one.
-    kept: Option<Bytes>,
+    kept: Option<Vec<u8>>,
+}
+
+struct PublishedOutput<'a> {
+    key: Option<Bytes>,
+    value: Cow<'a, [u8]>,
+    instance: String,
+    run: String,
+}
+
+impl PublishedOutput<'_> {
+    fn record(&self) -> FetchedRecord<'_> {
+        FetchedRecord {
+            key: self.key.as_deref(),
+            value: Some(&self.value),
+            headers: vec![
+                (INSTANCE_HEADER, Some(self.instance.as_bytes())),
+                (RUN_HEADER, Some(self.run.as_bytes())),
+            ],
+            ..FetchedRecord::default()
+        }
+    }
 }
 
 /// The effect of a result on an active stage.
-pub(super) enum ResultVerdict {
-    Completes(CheckedOutputs),
+pub(super) enum ResultVerdict<'a> {
+    Completes(CheckedOutputs<'a>),
     Started,
     Error { reason: String, may_retry: bool },
     Refused(String),
@@ -87,13 +111,13 @@ impl PipelineJudge {
         Ok(())
     }
 
-    pub(super) fn verdict(
+    pub(super) fn verdict<'a>(
         &self,
         instance: &OpenInstance,
         position: usize,
-        result: &WorkerResult<'_>,
+        result: &WorkerResult<'a>,
         rejection: Option<&str>,
-    ) -> Result<ResultVerdict, MissingState> {
+    ) -> Result<ResultVerdict<'a>, MissingState> {
         if let Some(reason) = rejection {
             return Ok(ResultVerdict::Refused(reason.to_owned()));
         }
@@ -119,7 +143,7 @@ impl PipelineJudge {
         position: usize,
         place: ResultPlace,
         attempt: u32,
-        verdict: ResultVerdict,
+        verdict: ResultVerdict<'_>,
     ) {
         let stage = &instance.record.stages[position];
         let task = stage.phase.task().filter(|_| stage.attempt == attempt);
@@ -165,42 +189,41 @@ impl PipelineJudge {
         self.settle(instance);
     }
 
-    fn check_outputs(
+    fn check_outputs<'a>(
         &self,
         instance: &OpenInstance,
         position: usize,
-        outputs: Vec<ReportedOutput>,
-    ) -> Result<CheckedOutputs, PayloadObstacle> {
+        outputs: Vec<ReportedOutput<'a>>,
+    ) -> Result<CheckedOutputs<'a>, PayloadObstacle> {
         let OpenInstance { key, record, version } = instance;
         let targets = &self.targets.outputs[&record.version][position];
         let needed = &version.graph.stages[position].needed_outputs;
+        let kept_output = |index: &usize| {
+            let ReportedOutput { is_json, value, .. } = &outputs[*index];
+            KeptOutput { index: *index, is_json: *is_json, value }
+        };
+        let kept: Vec<_> = needed.iter().map(kept_output).collect();
+        let kept = (!kept.is_empty()).then(|| KeptOutput::encode_all(&kept));
         let mut published = Vec::new();
-        let mut kept = Vec::new();
-        for (index, ReportedOutput { is_json, value, key: output_key }) in
+        for (index, ReportedOutput { value, key: output_key, .. }) in
             outputs.into_iter().enumerate()
         {
-            if needed.contains(&index) {
-                kept.push(KeptOutput { index, is_json, value: value.clone() });
-            }
             let Some(target) = targets[index] else { continue };
-            let output = NewRecord {
+            let output = PublishedOutput {
                 key: match output_key {
                     Some(key) => key,
                     None => self.source_key(instance)?,
                 },
-                value: Some(value),
-                headers: vec![
-                    (INSTANCE_HEADER, Some(key.to_string().into())),
-                    (RUN_HEADER, Some(record.run.to_string().into())),
-                ],
-                ..NewRecord::default()
+                value,
+                instance: key.to_string(),
+                run: record.run.to_string(),
             };
             let topic = &self.targets.topics[target];
             let name = &version.definition.stages[position].outputs[index].name;
             let refused = |reason: &str| {
                 PayloadObstacle::Unusable(format!("the output {name} {reason} {}", topic.name))
             };
-            if !topic.fits(record_bytes(&output)) {
+            if !topic.fits(record_bytes(&output.record())) {
                 return Err(refused("exceeds max.message.bytes of the topic"));
             }
             if topic.needs_keys && output.key.is_none() {
@@ -211,7 +234,6 @@ impl PipelineJudge {
                 Partitioner::Java.partition(output.key.as_deref(), topic.partitions, turn);
             published.push((TargetPartition { target, partition }, output));
         }
-        let kept = (!kept.is_empty()).then(|| stored::encode(&kept));
         if kept.as_ref().is_some_and(|payload| !self.targets.fits_state(payload.len())) {
             return Err(PayloadObstacle::Unusable(
                 "the outputs are too large for a task".to_owned(),
@@ -225,7 +247,7 @@ impl PipelineJudge {
         instance: &mut OpenInstance,
         position: usize,
         origin: ResultPlace,
-        outputs: CheckedOutputs,
+        outputs: CheckedOutputs<'_>,
     ) {
         let stage = &mut instance.record.stages[position];
         assert!(!stage.is_completed(), "exactly one result of a run counts");
@@ -234,9 +256,8 @@ impl PipelineJudge {
             *failed = failed.saturating_sub(1);
         }
         self.withdraw(instance.key, stage);
-        for (place, record) in outputs.published {
-            self.writes.origins.entry(place).or_default().push(origin);
-            self.writes.push(place, record);
+        for (place, output) in &outputs.published {
+            self.writes.push_output(*place, &output.record(), origin);
         }
         let kept =
             outputs.kept.map(|payload| self.keep_payload(instance.key, Some(stage.slot), payload));

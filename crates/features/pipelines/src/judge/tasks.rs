@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use ottla_format::wire_value::WireValue;
 use ottla_model::TopicId;
-use ottla_service::records::NewRecord;
 
 use super::crashes::WORKER_LOST;
 use super::lane::LaneTask;
 use super::timers::TaskRef;
-use super::writes::record_bytes;
+use super::writes::keyed;
 use super::{MissingState, OpenInstance, PipelineJudge, ReadyTask, TargetPartition};
 use crate::limits::RECORD_BYTES_MAX;
 use crate::messages::{LogRecord, TaskInput, TaskMessage, TaskToken};
@@ -28,6 +26,12 @@ impl From<MissingState> for PayloadObstacle {
     fn from(missing: MissingState) -> Self {
         Self::Missing(missing)
     }
+}
+
+/// The record of a task.
+struct TaskRecord {
+    key: String,
+    value: Vec<u8>,
 }
 
 /// The tasks to write.
@@ -97,9 +101,9 @@ impl PipelineJudge {
             self.payloads.insert_read(record.offset, Some(value));
             if slot.is_none()
                 && self.payloads.key(record.offset).is_none()
-                && let Ok(source) = stored::decode::<KeptSource>(value, "payload")
+                && let Some(source) = KeptSource::decode(value)
             {
-                self.payloads.insert_key(record.offset, source.key.as_deref());
+                self.payloads.insert_key(record.offset, source.key);
             }
         }
         // Without an effect if it was among them.
@@ -141,7 +145,7 @@ impl PipelineJudge {
         position: usize,
     ) -> Result<(), MissingState> {
         match self.task_record(&instance, position) {
-            Ok(record) => self.issue(&mut instance, position, record),
+            Ok(record) => self.issue(&mut instance, position, &record),
             Err(PayloadObstacle::Missing(missing)) => return Err(missing),
             Err(PayloadObstacle::Unusable(reason)) => {
                 let now = self.now.wall;
@@ -160,23 +164,27 @@ impl PipelineJudge {
     ) -> Result<Option<Bytes>, PayloadObstacle> {
         match instance.record.source.and_then(|offset| self.payloads.key(offset)) {
             Some(key) => Ok(key),
-            None => Ok(self.source_of(instance)?.key),
+            None => Ok(self.source_of(instance)?.key.map(Bytes::copy_from_slice)),
         }
     }
 
     /// The source record of an instance.
-    fn source_of(&self, instance: &OpenInstance) -> Result<KeptSource, PayloadObstacle> {
-        self.payload(instance.record.source.ok_or_else(|| {
+    fn source_of(&self, instance: &OpenInstance) -> Result<KeptSource<'_>, PayloadObstacle> {
+        let offset = instance.record.source.ok_or_else(|| {
             let megabytes = RECORD_BYTES_MAX >> 20;
             let reason =
                 format!("the source record is too large: as JSON it must fit {megabytes} MiB");
             PayloadObstacle::Unusable(reason)
-        })?)
+        })?;
+        self.payload(offset, KeptSource::decode)
     }
 
-    fn payload<T: WireValue>(&self, offset: i64) -> Result<T, PayloadObstacle> {
-        let payload =
-            self.payloads.get(offset)?.and_then(|bytes| stored::decode(bytes, "payload").ok());
+    fn payload<'a, T>(
+        &'a self,
+        offset: i64,
+        decode: impl FnOnce(&'a [u8]) -> Option<T>,
+    ) -> Result<T, PayloadObstacle> {
+        let payload = self.payloads.get(offset)?.and_then(decode);
         payload.ok_or_else(|| {
             PayloadObstacle::Unusable(format!(
                 "the state topic has lost the payload at offset {offset}"
@@ -184,12 +192,13 @@ impl PipelineJudge {
         })
     }
 
-    fn issue(&mut self, instance: &mut OpenInstance, position: usize, record: NewRecord) {
+    fn issue(&mut self, instance: &mut OpenInstance, position: usize, record: &TaskRecord) {
         let stage = &mut instance.record.stages[position];
         self.withdraw(instance.key, stage);
         let target = self.targets.tasks[&stage.slot];
         let partition = self.stages[stage.slot].next_partition();
-        let offset = self.writes.push(TargetPartition { target, partition }, record);
+        let record = keyed(record.key.as_bytes(), Some(&record.value));
+        let offset = self.writes.push(TargetPartition { target, partition }, &record);
         let topic = self.targets.topics[target].tag();
         let place = TaskPlace { topic, partition, offset, is_started: false };
         let timeout_ms = instance.version.definition.stages[position].timeout_ms;
@@ -204,7 +213,7 @@ impl PipelineJudge {
         &self,
         instance: &OpenInstance,
         position: usize,
-    ) -> Result<NewRecord, PayloadObstacle> {
+    ) -> Result<TaskRecord, PayloadObstacle> {
         let OpenInstance { key, record, version } = instance;
         let stage = &record.stages[position];
         let topic = &self.targets.topics[self.targets.tasks[&stage.slot]];
@@ -224,7 +233,7 @@ impl PipelineJudge {
                 ));
             };
             let declared = &version.definition.stages[*giver];
-            let outputs: Vec<KeptOutput> = self.payload(offset)?;
+            let outputs = self.payload(offset, KeptOutput::decode_all)?;
             for output in outputs.into_iter().filter(|output| wanted.contains(&output.index)) {
                 bytes += output.value.len();
                 let name = &declared.outputs[output.index].name;
@@ -246,14 +255,13 @@ impl PipelineJudge {
             version: record.version,
             run: record.run,
             last_error: stage.error.as_deref(),
-            source: &source.json,
+            source: source.json,
             inputs: &inputs,
         };
         let key = message.key();
-        let value = Some(message.value(&key).into());
-        let task = NewRecord { key: Some(key.into()), value, ..NewRecord::default() };
-        match record_bytes(&task) {
-            bytes if topic.fits(bytes) => Ok(task),
+        let value = message.value(&key);
+        match key.len() + value.len() {
+            bytes if topic.fits(bytes) => Ok(TaskRecord { key, value }),
             bytes => Err(too_large(bytes)),
         }
     }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use ottla_model::TopicId;
-use ottla_service::records::NewRecord;
+use ottla_wire::batch::builder::BatchBuilder;
+use ottla_wire::fetched::FetchedRecord;
 
 use super::ResultPlace;
-use crate::limits::{RECORD_BYTES_MAX, RECORD_OVERHEAD_BYTES};
+use crate::limits::{BATCH_BYTES, RECORD_BYTES_MAX, RECORD_OVERHEAD_BYTES};
 use crate::stored::{
     self, InstanceId, InstanceRecord, LateResult, PAYLOAD_PARTITION, PipelineVersion, payload_key,
 };
@@ -15,6 +15,8 @@ use crate::stored::{
 /// The positions of the state topic and of the history topic among the targets.
 pub(crate) const STATE_TARGET: usize = 0;
 pub(crate) const HISTORY_TARGET: usize = 1;
+
+const HISTORY: TargetPartition = TargetPartition { target: HISTORY_TARGET, partition: 0 };
 
 /// The longest key of a payload.
 const PAYLOAD_KEY_BYTES_MAX: usize = 40;
@@ -76,88 +78,159 @@ impl TargetPartition {
     }
 }
 
-/// The records of one transaction.
-#[derive(Debug, Default)]
+/// The records of one transaction. Each is packed at once, while its bytes are in the processor's cache.
 pub(crate) struct RoundWrites {
-    pub records: BTreeMap<TargetPartition, Vec<NewRecord>>,
-    /// For each output, the result that it comes from.
-    pub origins: BTreeMap<TargetPartition, Vec<ResultPlace>>,
-    /// The offset that the first record of a partition gets, unless another producer writes there.
-    pub ends: BTreeMap<TargetPartition, i64>,
+    pub partitions: BTreeMap<TargetPartition, PartitionWrites>,
+    /// The bound of a batch, by target.
+    batch_bytes: Vec<usize>,
     bytes: usize,
 }
 
+/// The records for one partition.
+#[derive(Default)]
+pub(crate) struct PartitionWrites {
+    pub batches: Vec<OpenBatch>,
+    /// For each output, the result that it comes from.
+    pub origins: Vec<ResultPlace>,
+    /// The offset that the first record gets, unless another producer writes there.
+    pub first_offset: i64,
+    records: usize,
+    /// The bytes of the last round that the batches have not reached yet. A buffer that grows would be copied.
+    expected_bytes: usize,
+}
+
+/// A batch without its producer and its time.
+pub(crate) struct OpenBatch {
+    pub builder: BatchBuilder,
+    pub records: usize,
+}
+
 /// The bytes of a record's key, value and headers, with the lengths of the headers.
-pub(crate) fn record_bytes(record: &NewRecord) -> usize {
-    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+pub(crate) fn record_bytes(record: &FetchedRecord<'_>) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
     let headers: usize =
-        record.headers.iter().map(|(name, value)| name.len() + length(value) + 4).sum();
-    length(&record.key) + length(&record.value) + headers
+        record.headers.iter().map(|(name, value)| name.len() + length(*value) + 4).sum();
+    length(record.key) + length(record.value) + headers
+}
+
+/// A record without headers.
+pub(crate) fn keyed<'a>(key: &'a [u8], value: Option<&'a [u8]>) -> FetchedRecord<'a> {
+    FetchedRecord { key: Some(key), value, ..FetchedRecord::default() }
+}
+
+impl PartitionWrites {
+    fn push(&mut self, record: &FetchedRecord<'_>, batch_bytes: usize) {
+        self.records += 1;
+        if let Some(last) = self.batches.last_mut()
+            && last.builder.push(record, batch_bytes)
+        {
+            last.records += 1;
+            return;
+        }
+        let capacity = self.expected_bytes.min(batch_bytes);
+        self.expected_bytes -= capacity;
+        let mut builder = BatchBuilder::with_capacity(capacity);
+        // A broker refuses a record that is too large by itself.
+        builder.push(record, usize::MAX);
+        self.batches.push(OpenBatch { builder, records: 1 });
+    }
+
+    /// The same partition in the next round, whose records follow the marker of these.
+    fn successor(&self) -> Self {
+        let markers = i64::from(self.records > 0);
+        Self {
+            first_offset: self.first_offset + self.records as i64 + markers,
+            expected_bytes: self.batches.iter().map(|batch| batch.builder.bytes()).sum(),
+            ..Self::default()
+        }
+    }
 }
 
 impl RoundWrites {
-    pub fn after(ends: BTreeMap<TargetPartition, i64>) -> Self {
-        Self { ends, ..Self::default() }
+    /// For targets with these values of `max.message.bytes`.
+    pub fn new(bytes_max: impl IntoIterator<Item = usize>) -> Self {
+        let batch_bytes = bytes_max.into_iter().map(|bytes| bytes.min(BATCH_BYTES)).collect();
+        Self { partitions: BTreeMap::new(), batch_bytes, bytes: 0 }
     }
 
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    /// Notes the offset behind the committed records of a partition.
+    pub fn set_end(&mut self, place: TargetPartition, end: i64) {
+        self.partitions.entry(place).or_default().first_offset = end;
+    }
+
+    /// The offset that the first record of a partition should get.
+    pub fn first_offset(&self, place: TargetPartition) -> i64 {
+        self.partitions.get(&place).map_or(0, |writes| writes.first_offset)
+    }
+
     /// The offset that the next record of a partition should get.
     pub fn next_offset(&self, place: TargetPartition) -> i64 {
-        let written = self.records.get(&place).map_or(0, Vec::len);
-        self.ends.get(&place).copied().unwrap_or(0) + written as i64
+        self.partitions.get(&place).map_or(0, |writes| writes.first_offset + writes.records as i64)
     }
 
     /// Adds a record, and returns the offset that it should get.
-    pub fn push(&mut self, place: TargetPartition, record: NewRecord) -> i64 {
-        let offset = self.next_offset(place);
-        self.bytes += record_bytes(&record) + 16;
-        self.records.entry(place).or_default().push(record);
+    pub fn push(&mut self, place: TargetPartition, record: &FetchedRecord<'_>) -> i64 {
+        self.bytes += record_bytes(record) + 16;
+        let writes = self.partitions.entry(place).or_default();
+        let offset = writes.first_offset + writes.records as i64;
+        writes.push(record, self.batch_bytes[place.target]);
         offset
     }
 
-    pub fn push_state(&mut self, partition: i32, key: Bytes, value: Option<Bytes>) -> i64 {
-        let record = NewRecord { key: Some(key), value, ..NewRecord::default() };
-        self.push(TargetPartition::of_state(partition), record)
+    pub fn push_output(
+        &mut self,
+        place: TargetPartition,
+        record: &FetchedRecord<'_>,
+        origin: ResultPlace,
+    ) {
+        self.push(place, record);
+        self.partitions.entry(place).or_default().origins.push(origin);
+    }
+
+    pub fn push_state(&mut self, partition: i32, key: &[u8], value: Option<&[u8]>) -> i64 {
+        self.push(TargetPartition::of_state(partition), &keyed(key, value))
     }
 
     pub fn push_history(&mut self, key: InstanceId, record: &InstanceRecord) {
-        let value = Some(stored::encode(record));
-        let record = NewRecord { key: Some(key.encode()), value, ..NewRecord::default() };
-        self.push(TargetPartition { target: HISTORY_TARGET, partition: 0 }, record);
+        self.push(HISTORY, &keyed(&key.encode(), Some(&stored::encode(record))));
     }
 
     /// Adds a note about a result whose instance neither runs nor has failed.
     pub fn push_late_result(&mut self, instance: InstanceId, slot: usize, late: LateResult) {
-        let key = Some(payload_key(instance, Some(slot)));
-        let record = NewRecord { key, value: Some(stored::encode(&late)), ..NewRecord::default() };
-        self.push(TargetPartition { target: HISTORY_TARGET, partition: 0 }, record);
+        self.push(
+            HISTORY,
+            &keyed(&payload_key(instance, Some(slot)), Some(&stored::encode(&late))),
+        );
     }
 
     /// Adds a tombstone for each payload that an instance can have.
     pub fn remove_payloads(&mut self, instance: InstanceId, version: &PipelineVersion) {
-        self.push_state(PAYLOAD_PARTITION, payload_key(instance, None), None);
+        self.push_state(PAYLOAD_PARTITION, &payload_key(instance, None), None);
         for (edges, slot) in version.graph.stages.iter().zip(&version.slots) {
             if !edges.needed_outputs.is_empty() {
-                self.push_state(PAYLOAD_PARTITION, payload_key(instance, Some(*slot)), None);
+                self.push_state(PAYLOAD_PARTITION, &payload_key(instance, Some(*slot)), None);
             }
         }
     }
 
-    /// Removes the records, and returns them with the expected offsets of the payloads. The next records follow their marker.
+    /// Returns the records, and begins the next round.
     pub fn take(&mut self) -> Self {
-        let payloads = TargetPartition::of_state(PAYLOAD_PARTITION);
-        let ends = self.ends.get(&payloads).map(|end| (payloads, *end)).into_iter().collect();
-        for (place, records) in &self.records {
-            *self.ends.entry(*place).or_default() += records.len() as i64 + 1;
-        }
-        Self {
-            records: std::mem::take(&mut self.records),
-            origins: std::mem::take(&mut self.origins),
-            ends,
-            bytes: std::mem::take(&mut self.bytes),
-        }
+        let partitions = self.partitions.iter().map(|(place, writes)| (*place, writes.successor()));
+        let next = Self {
+            partitions: partitions.collect(),
+            batch_bytes: self.batch_bytes.clone(),
+            bytes: 0,
+        };
+        let mut taken = std::mem::replace(self, next);
+        taken.partitions.retain(|_, writes| writes.records > 0);
+        taken
     }
 }

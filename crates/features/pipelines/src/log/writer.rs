@@ -7,24 +7,22 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ottla_env::delay;
-use ottla_model::{ProducerIdAndEpoch, Sequence};
+use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence};
 use ottla_service::owned::{OwnedChange, OwnedDocuments, OwnedOutcome, OwnedVersion};
-use ottla_service::records::NewRecord;
 use ottla_service::{
     AddressedBatch, BatchRejection, BatchWrite, Caller, ClientChannel, CommitTransaction,
     PendingProduce, ServiceError, ServiceErrorKind, TopicKey, TransactionalProducer,
 };
-use ottla_wire::batch::packer::{BatchSender, PackedBatch};
+use ottla_wire::batch::builder::BatchStamp;
 use tokio::time::Instant;
 
 use super::PipelineAccess;
 use crate::error::{PipelineError, PipelineResult};
 use crate::judge::{ResultPlace, RoundWrites, TargetPartition, TargetTopic};
 use crate::limits::{
-    ADMINISTRATOR_WAIT, BATCH_BYTES, REQUEST_TIMEOUT, ROUND_BYTES, TAKEOVER_PAUSE,
-    TRANSACTION_TIMEOUT_MS,
+    ADMINISTRATOR_WAIT, REQUEST_TIMEOUT, ROUND_BYTES, TAKEOVER_PAUSE, TRANSACTION_TIMEOUT_MS,
 };
-use crate::stored::{self, PipelineDocuments, WRITER_KEY, WriterMark};
+use crate::stored::{self, PAYLOAD_PARTITION, PipelineDocuments, WRITER_KEY, WriterMark};
 use ottla_format::owned::PIPELINE_KIND;
 
 const OVER_LIMIT: &str = "the namespace is at its limit transactional.ids or open.transactions: ask the \
@@ -156,16 +154,18 @@ impl<'a> PipelineWriter<'a> {
     pub async fn write(
         &self,
         topics: &[TargetTopic],
-        writes: &RoundWrites,
+        mut writes: RoundWrites,
     ) -> Result<BTreeMap<TargetPartition, i64>, RoundFailure> {
         let mut ends = BTreeMap::new();
-        if writes.records.is_empty() {
+        if writes.is_empty() {
             return Ok(ends);
         }
         // A rejected output changes the verdict on its result. So no task may be readable before those are stored.
-        let phases = [true, false].map(|are_validated| self.waves(topics, writes, are_validated));
+        let phases =
+            [true, false].map(|are_validated| self.waves(topics, &mut writes, are_validated));
         let bytes = phases.iter().flatten().flatten().map(|batch| batch.bytes.len()).sum();
-        let written: Vec<_> = writes.records.keys().map(|place| topics[place.target].id).collect();
+        let written: Vec<_> =
+            writes.partitions.keys().map(|place| topics[place.target].id).collect();
         let PipelineAccess { service, caller, .. } = self.access;
         let caller = Box::pin(service.prepay_produces(caller, &written, bytes)).await;
         for waves in phases {
@@ -182,13 +182,12 @@ impl<'a> PipelineWriter<'a> {
                 for (batch, (_, outcome)) in request.iter().zip(outcomes) {
                     let topic = &topics[batch.place.target];
                     let base = outcome
-                        .map_err(|rejection| failure(topic, batch, writes, rejection))?
+                        .map_err(|rejection| failure(topic, batch, &writes, rejection))?
                         .base_offset
                         .0;
-                    if writes
-                        .ends
-                        .get(&batch.place)
-                        .is_some_and(|end| end + batch.records.start as i64 != base)
+                    // Instances refer to their payloads by offset.
+                    if batch.place == TargetPartition::of_state(PAYLOAD_PARTITION)
+                        && writes.first_offset(batch.place) + batch.records.start as i64 != base
                     {
                         let message =
                             format!("another producer writes the topic {}: stop it", topic.name);
@@ -201,44 +200,40 @@ impl<'a> PipelineWriter<'a> {
         Ok(ends)
     }
 
-    /// The batches for the topics with schemas, or for the others. A wave has at most one batch of each partition.
+    /// Takes the batches for the topics with schemas, or for the others. A wave has at most one batch of each partition.
     fn waves(
         &self,
         topics: &[TargetTopic],
-        writes: &RoundWrites,
+        writes: &mut RoundWrites,
         are_validated: bool,
     ) -> Vec<Vec<RoundBatch>> {
         let mut waves: Vec<Vec<RoundBatch>> = Vec::new();
-        for (place, records) in &writes.records {
-            let topic = &topics[place.target];
-            if topic.is_validated == are_validated {
-                for (index, batch) in self.batches(topic, *place, records).into_iter().enumerate() {
-                    waves.resize_with(waves.len().max(index + 1), Vec::new);
-                    waves[index].push(batch);
-                }
+        for (place, partition) in &mut writes.partitions {
+            if topics[place.target].is_validated != are_validated {
+                continue;
+            }
+            // Each transaction has an epoch of its own, so its sequences begin at 0.
+            let mut next = 0;
+            for (index, batch) in partition.batches.drain(..).enumerate() {
+                let bytes = batch.builder.finish_stamped(self.stamp(Sequence(next as i32)));
+                let records = next..next + batch.records;
+                next = records.end;
+                waves.resize_with(waves.len().max(index + 1), Vec::new);
+                waves[index].push(RoundBatch { place: *place, records, bytes });
             }
         }
         waves
     }
 
-    /// Each transaction has an epoch of its own, so its sequences begin at 0.
-    fn batches(
-        &self,
-        topic: &TargetTopic,
-        place: TargetPartition,
-        records: &[NewRecord],
-    ) -> Vec<RoundBatch> {
-        let bytes_max = BATCH_BYTES.min(topic.bytes_max);
+    fn stamp(&self, base_sequence: Sequence) -> BatchStamp {
+        let ProducerIdAndEpoch { id, epoch } = self.producer;
         let now = self.access.service.now();
-        let mut batches = Vec::new();
-        let mut next = 0;
-        for batch in PackedBatch::of_all(records, |record| record.content().at(now), bytes_max) {
-            let records = next..next + batch.count();
-            let sender = BatchSender::Transactional(self.producer, Sequence(next as i32));
-            next = records.end;
-            batches.push(RoundBatch { place, records, bytes: batch.stamp(sender) });
+        BatchStamp {
+            producer: BatchProducer { id, epoch, base_sequence },
+            is_transactional: true,
+            base_time: now,
+            max_time: now,
         }
-        batches
     }
 
     async fn produce(
@@ -288,10 +283,8 @@ fn failure(
     writes: &RoundWrites,
     rejection: BatchRejection,
 ) -> RoundFailure {
-    let origins = writes
-        .origins
-        .get(&batch.place)
-        .filter(|_| rejection.error.kind == ServiceErrorKind::InvalidRecord);
+    let origins = (rejection.error.kind == ServiceErrorKind::InvalidRecord)
+        .then(|| &writes.partitions[&batch.place].origins);
     let rejected = rejection.records.iter().filter_map(|(index, reason)| {
         let origin = origins?.get(batch.records.start + usize::try_from(*index).ok()?)?;
         Some((

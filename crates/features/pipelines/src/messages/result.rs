@@ -37,10 +37,10 @@ pub(crate) struct WorkerResult<'a> {
 
 /// The meaning of a valid result.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum WorkerReport {
+pub(crate) enum WorkerReport<'a> {
     Started,
     /// In the order of their declaration.
-    Outputs(Vec<ReportedOutput>),
+    Outputs(Vec<ReportedOutput<'a>>),
     Error {
         reason: String,
         may_retry: bool,
@@ -48,9 +48,9 @@ pub(crate) enum WorkerReport {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ReportedOutput {
+pub(crate) struct ReportedOutput<'a> {
     pub is_json: bool,
-    pub value: Bytes,
+    pub value: Cow<'a, [u8]>,
     /// `None`: the key of the source record.
     pub key: Option<Option<Bytes>>,
 }
@@ -83,7 +83,7 @@ impl<'a> WorkerResult<'a> {
     }
 
     /// Its meaning for a stage with these outputs, or the reason of its refusal.
-    pub fn report(&self, declared: &[StageOutput]) -> Result<WorkerReport, String> {
+    pub fn report(&self, declared: &[StageOutput]) -> Result<WorkerReport<'a>, String> {
         let fields = self.fields.as_ref().map_err(String::clone)?;
         let has_outputs = fields.outputs.is_some() || fields.outputs_base64.is_some();
         // Some languages write a zero value for each field that a worker has not set.
@@ -105,8 +105,8 @@ impl<'a> WorkerResult<'a> {
     }
 }
 
-impl ResultFields<'_> {
-    fn outputs(&self, declared: &[StageOutput]) -> Result<Vec<ReportedOutput>, String> {
+impl<'a> ResultFields<'a> {
+    fn outputs(&self, declared: &[StageOutput]) -> Result<Vec<ReportedOutput<'a>>, String> {
         let json_names = self.outputs.iter().flat_map(BTreeMap::keys);
         let binary_names = self.outputs_base64.iter().flat_map(BTreeMap::keys);
         let key_names = self.keys.iter().flat_map(BTreeMap::keys);
@@ -122,11 +122,11 @@ impl ResultFields<'_> {
         declared.iter().map(|output| self.output(&output.name)).collect()
     }
 
-    fn output(&self, name: &str) -> Result<ReportedOutput, String> {
-        let json = self.outputs.as_ref().and_then(|outputs| outputs.get(name));
+    fn output(&self, name: &str) -> Result<ReportedOutput<'a>, String> {
+        let json = self.outputs.as_ref().and_then(|outputs| outputs.get(name).copied());
         let binary = self.outputs_base64.as_ref().and_then(|outputs| outputs.get(name));
         let value = match (json, binary) {
-            (Some(json), None) => Bytes::copy_from_slice(json.get().as_bytes()),
+            (Some(json), None) => Cow::Borrowed(json.get().as_bytes()),
             (None, Some(text)) => {
                 let decoded = STANDARD.decode(text);
                 decoded.map_err(|error| format!("the output {name} is no base64: {error}"))?.into()

@@ -1,6 +1,7 @@
 //! Tasks, and the source records in them.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -42,7 +43,7 @@ pub(crate) fn source_json(
     partition: i32,
     record: &LogRecord,
 ) -> Vec<u8> {
-    let mut json = Vec::with_capacity(160 + record.value.as_ref().map_or(0, |value| value.len()));
+    let mut json = Vec::with_capacity(256 + record.value.as_ref().map_or(0, |value| value.len()));
     put_field(&mut json, "{\"topic\":", &definition.source);
     put_field(&mut json, ",\"partition\":", &partition);
     put_field(&mut json, ",\"offset\":", &record.offset);
@@ -95,7 +96,7 @@ fn put_field(json: &mut Vec<u8>, prefix: &str, value: &impl Serialize) {
 pub(crate) struct TaskInput<'a> {
     pub stage: &'a str,
     pub name: &'a str,
-    pub output: KeptOutput,
+    pub output: KeptOutput<'a>,
 }
 
 /// One attempt at one stage of an instance.
@@ -114,18 +115,22 @@ pub(crate) struct TaskMessage<'a> {
 impl TaskMessage<'_> {
     /// The token as a JSON string, so that a reader in any format can copy it.
     pub fn key(&self) -> String {
-        format!("\"{}\"", self.token)
+        let mut key = String::with_capacity(128);
+        write!(key, "\"{}\"", self.token).expect("a text takes every write");
+        key
     }
 
     pub fn value(&self, key: &str) -> Vec<u8> {
         let inputs: usize = self.inputs.iter().map(|input| input.output.value.len() + 32).sum();
-        let mut json = Vec::with_capacity(256 + self.source.len() + inputs);
+        let mut json = Vec::with_capacity(384 + self.source.len() + inputs);
         json.extend_from_slice(b"{\"task\":");
         json.extend_from_slice(key.as_bytes());
         put_field(&mut json, ",\"pipeline\":", &self.pipeline);
         put_field(&mut json, ",\"version\":", &self.version);
         put_field(&mut json, ",\"stage\":", &self.token.stage);
-        put_field(&mut json, ",\"instance\":", &format_args!("{}", self.token.instance));
+        // The token ends with the id.
+        json.extend_from_slice(b",\"instance\":\"");
+        json.extend_from_slice(key.rsplit_once('.').map_or(key, |(_, id)| id).as_bytes());
         put_field(&mut json, ",\"run\":", &self.run);
         put_field(&mut json, ",\"attempt\":", &self.token.attempt);
         if let Some(error) = self.last_error {
@@ -161,9 +166,9 @@ impl TaskMessage<'_> {
             }
             if is_json {
                 json.push(b':');
-                json.extend_from_slice(&input.output.value);
+                json.extend_from_slice(input.output.value);
             } else {
-                put_field(json, ":", &STANDARD.encode(&input.output.value));
+                put_field(json, ":", &STANDARD.encode(input.output.value));
             }
         }
         json.extend_from_slice(if open_stage.is_some() { b"}}" } else { b"}" });

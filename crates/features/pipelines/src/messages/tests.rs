@@ -55,7 +55,7 @@ fn a_task_is_one_line_with_its_inputs_by_stage() {
     let input = |stage, name, is_json, value: &'static str| TaskInput {
         stage,
         name,
-        output: KeptOutput { index: 0, is_json, value: value.into() },
+        output: KeptOutput { index: 0, is_json, value: value.as_bytes() },
     };
     let inputs = [
         input("a", "x", true, "[\n1]"),
@@ -85,14 +85,19 @@ fn a_task_is_one_line_with_its_inputs_by_stage() {
     assert_eq!(TaskToken::parse(expected["task"].as_str().unwrap()), Some(token));
 }
 
-fn report(value: &str) -> Result<WorkerReport, String> {
-    WorkerResult::read(&record(value.as_bytes(), &[])).report(&[StageOutput::new("x")])
+fn report(value: &str) -> Result<WorkerReport<'static>, String> {
+    let record = Box::leak(Box::new(record(value.as_bytes(), &[])));
+    WorkerResult::read(record).report(&[StageOutput::new("x")])
 }
 
 #[test]
 fn a_result_has_outputs_an_error_or_a_start() {
     let output = |is_json, value: &'static str, key| {
-        Ok(WorkerReport::Outputs(vec![ReportedOutput { is_json, value: value.into(), key }]))
+        Ok(WorkerReport::Outputs(vec![ReportedOutput {
+            is_json,
+            value: value.as_bytes().into(),
+            key,
+        }]))
     };
     assert_eq!(report(r#"{"outputs": {"x": 1.10}, "error": null}"#), output(true, "1.10", None));
     assert_eq!(

@@ -5,7 +5,6 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bytes::Bytes;
 use ottla_format::codec::ByteReader;
 use ottla_format::wire_value::{WireValue, wire_enum, wire_struct};
 use ottla_model::TopicId;
@@ -35,7 +34,9 @@ impl InstanceId {
         let offset = parts.next()?.parse().ok()?;
         let topic = match parts.next() {
             Some(id) => {
-                TopicId(u128::from_be_bytes(URL_SAFE_NO_PAD.decode(id).ok()?.try_into().ok()?))
+                let mut bytes = [0; 18];
+                let length = URL_SAFE_NO_PAD.decode_slice(id, &mut bytes).ok()?;
+                TopicId(u128::from_be_bytes(bytes[..length].try_into().ok()?))
             }
             None => present?,
         };
@@ -43,10 +44,10 @@ impl InstanceId {
     }
 
     /// The key of its records.
-    pub fn encode(self) -> Bytes {
-        let mut bytes = Vec::with_capacity(24);
+    pub fn encode(self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(32);
         self.put(&mut bytes);
-        bytes.into()
+        bytes
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
@@ -57,8 +58,10 @@ impl InstanceId {
 
 impl fmt::Display for InstanceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = self.topic.0.to_be_bytes();
-        let topic = base64::display::Base64Display::new(&bytes, &URL_SAFE_NO_PAD);
+        let mut digits = [0; 22];
+        let encoded = URL_SAFE_NO_PAD.encode_slice(self.topic.0.to_be_bytes(), &mut digits);
+        encoded.expect("16 bytes have 22 digits");
+        let topic = str::from_utf8(&digits).expect("base64 is ASCII");
         write!(f, "{}-{}-{topic}", self.partition, self.offset)
     }
 }

@@ -37,10 +37,16 @@ const FORMAT_VERSION: u8 = 1;
 
 /// A value behind its version.
 pub(crate) fn encode(value: &impl WireValue) -> Bytes {
-    let mut bytes = Vec::with_capacity(128);
-    bytes.push(FORMAT_VERSION);
-    value.put(&mut bytes);
+    let mut bytes = Vec::with_capacity(256);
+    encode_into(value, &mut bytes);
     bytes.into()
+}
+
+/// The same in the place of a buffer's content.
+pub(crate) fn encode_into(value: &impl WireValue, bytes: &mut Vec<u8>) {
+    bytes.clear();
+    bytes.push(FORMAT_VERSION);
+    value.put(bytes);
 }
 
 /// Reads such a value.

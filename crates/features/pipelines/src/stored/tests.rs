@@ -50,11 +50,15 @@ fn keys_and_payloads_have_their_golden_bytes() {
     assert_eq!(hex(&KEY.encode()), "02d80407000000000000000000000000000000");
     assert_eq!(payload_key(KEY, None), [&KEY.encode()[..], &[0]].concat());
     assert_eq!(payload_key(KEY, Some(2)), [&KEY.encode()[..], &[1, 2]].concat());
-    assert_stored(&KeptSource { key: Some("k".into()), json: "{}".into() }, "01 01016b 027b7d");
-    assert_stored(
-        &vec![KeptOutput { index: 2, is_json: true, value: "1".into() }],
-        "01 01 02 01 0131",
-    );
+    let source = KeptSource { key: Some(b"k"), json: b"{}" };
+    assert_eq!(hex(&source.encode()), "0101016b027b7d");
+    assert_eq!(KeptSource::decode(&source.encode()), Some(source));
+    let outputs = vec![KeptOutput { index: 2, is_json: true, value: b"1" }];
+    let encoded = KeptOutput::encode_all(&outputs);
+    assert_eq!(hex(&encoded), "010102010131");
+    assert_eq!(KeptOutput::decode_all(&encoded), Some(outputs));
+    assert!((0..6).all(|end| KeptOutput::decode_all(&encoded[..end]).is_none()));
+    assert!((0..7).all(|end| KeptSource::decode(&source.encode()[..end]).is_none()));
     assert_stored(&WriterMark::Engine(5), "01 01 05");
     assert_stored(&WriterMark::Administrator(5), "01 02 05");
 }

@@ -8,15 +8,17 @@ mod verdicts;
 
 use std::collections::BTreeMap;
 
-use ottla_model::TopicId;
+use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId};
 use ottla_service::records::NewRecord;
+use ottla_wire::decompress::Scratch;
+use ottla_wire::fetched::PlainBatch;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::definition::PipelineDefinition;
 use crate::definition::tests::diamond;
 use crate::reports::PipelineCounts;
-use crate::stored::{PipelineProgress, RUNNING_PARTITION, TopicPositions};
+use crate::stored::{self, PipelineProgress, RUNNING_PARTITION, TopicPositions};
 
 /// The committed side of a pipeline, and its present judge.
 struct Court {
@@ -60,6 +62,31 @@ fn targets_of(documents: &PipelineDocuments) -> TargetTopics {
         (*number, version.slots.iter().map(|slot| vec![Some(outputs[*slot])]).collect())
     });
     TargetTopics { tasks, outputs: of_versions.collect(), ..targets }
+}
+
+fn unpacked(writes: RoundWrites) -> BTreeMap<TargetPartition, Vec<NewRecord>> {
+    let producer = ProducerIdAndEpoch { id: ProducerId(1), epoch: ProducerEpoch(0) };
+    let copy = bytes::Bytes::copy_from_slice;
+    let mut unpacked: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (place, partition) in writes.partitions {
+        for batch in partition.batches {
+            let bytes = batch.builder.finish(producer, TimestampMs(0));
+            assert!(bytes.len() <= 2_000 || batch.records == 1, "a batch exceeds its topic");
+            let plain = PlainBatch::new(&bytes, &mut Scratch::default()).unwrap();
+            let records = plain.records().flatten().map(|record| NewRecord {
+                key: record.key.map(copy),
+                value: record.value.map(copy),
+                headers: record
+                    .headers
+                    .iter()
+                    .map(|(name, value)| (copy(name), value.map(copy)))
+                    .collect(),
+                ..NewRecord::default()
+            });
+            unpacked.entry(place).or_default().extend(records);
+        }
+    }
+    unpacked
 }
 
 impl Court {
@@ -163,13 +190,13 @@ impl Court {
     }
 
     /// Ends a round without a commit. Its tasks can be read all the same.
-    fn write(&mut self) -> RoundWrites {
+    fn write(&mut self) -> BTreeMap<TargetPartition, Vec<NewRecord>> {
         while self.judge.issue_next()
             || self.judge.store_next_clock()
             || self.loading(PipelineJudge::issue_deferred)
         {}
-        let writes = self.judge.end_round();
-        for (place, records) in &writes.records {
+        let writes = unpacked(self.judge.end_round());
+        for (place, records) in &writes {
             if self.judge.targets.topics[place.target].name.ends_with(".tasks") {
                 let values = records.iter().map(|record| record.value.as_ref().unwrap());
                 self.tasks
@@ -182,7 +209,7 @@ impl Court {
 
     fn commit(&mut self) {
         let mut ends = Vec::new();
-        for (place, records) in self.write().records {
+        for (place, records) in self.write() {
             let name = self.judge.targets.topics[place.target].name.clone();
             let log = self.logs.entry((name, place.partition)).or_default();
             log.extend(records.into_iter().map(Some).chain([None]));
