@@ -96,7 +96,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "sim",
         "model schemas simulated-system config env format telemetry wire sasl object-io \
          control-api jobs archive storage test-kit control-plane groups service registry node \
-         growth operations appends links pipelines library",
+         growth operations appends links pipelines library steps outbox",
     ),
 ];
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ottla_env::delay;
 use ottla_format::command::{ChangeOwned, CommandBody};
-use ottla_library::{ErrorKind, Record, StoredRecord};
+use ottla_library::{ErrorKind, ProducerOptions, Record, StoredRecord};
 use ottla_steps::{StepEvent, StepFactory, StepInputConfig, StepOutputConfig};
 
 use super::guests::{FREEZE_MS, RESTART_PAUSE, text_of};
@@ -84,11 +84,13 @@ pub(super) fn without_counts(mut command: ChangeOwned) -> CommandBody {
 }
 
 async fn feed(bootstrap: &str, notes: &SharedEngineNotes) -> ottla_library::Result<()> {
-    let mut producer = ottla_library::connect(bootstrap).await?.producer().await?;
+    let options = ProducerOptions::transactional("feeder");
+    let mut producer = ottla_library::connect(bootstrap).await?.producer_with(options).await?;
     while !lock(notes).is_feed_stopped {
         let value = ottla_env::Random::system().u64().to_string();
         let records = [0, 1].map(|partition| Record::new(value.clone()).with_partition(partition));
         producer.send(INPUT, records).await?;
+        producer.commit().await?;
         delay(FEED_PAUSE).await;
     }
     Ok(())

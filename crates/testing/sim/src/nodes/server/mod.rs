@@ -1,5 +1,6 @@
 //! A machine, and the node on it: the parts and the order of `ottla server`.
 
+mod tasks;
 mod volume;
 
 use std::io;
@@ -352,25 +353,6 @@ impl Server {
     /// Keeps the controller at one place of the list, from the next start on.
     pub fn list_only_controller(&mut self, at: usize) {
         self.options.cluster.controllers = vec![self.options.cluster.controllers[at].clone()];
-    }
-
-    /// Runs a task in the process.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        if let Some(running) = &self.running {
-            running.process.spawn(task);
-        }
-    }
-
-    /// The same for a task that is not `Send`.
-    pub fn spawn_local(&self, task: impl Future<Output = ()> + 'static) {
-        if let Some(running) = &self.running {
-            running.process.spawn_local(task);
-        }
-    }
-
-    /// The number of tasks in the process.
-    pub fn tasks(&self) -> usize {
-        self.running.as_ref().map_or(0, |running| running.process.tasks())
     }
 
     /// The Raft snapshots of all its processes so far.

@@ -92,8 +92,8 @@ fn relay_options(primary: SocketAddr) -> RelayOptions {
         adopts_slot: false,
         deletes: false,
         dead_letter_topic: None,
-        // Some transactions need several appends.
-        batch_bytes: 1 << 10,
+        // The backlog of an outage needs several appends.
+        batch_bytes: 64 << 10,
         kept_wal_time: Duration::ZERO,
         start_timeout: Duration::from_secs(30),
     }
