@@ -20,6 +20,8 @@ async fn a_mistyped_or_contradictory_flag_neither_repeats_nor_skips_a_row() -> R
     refused_by_all(&mut rig.relay(&["--slot=other"]), "pass --slot=ottla_outbox").await?;
     rig.relay(&["--name=outbx"]).start_refused("pass --name=outbox").await?;
     relay.stop().await?;
+    // As after `--delete`, the table no longer shows what the first relay has done.
+    database.sql("DELETE FROM outbox").await?;
     refused_by_all(&mut rig.relay(&["--name=outbx"]), "pass --name=outbox").await?;
 
     // The publication is newer than the row `b` in that slot.

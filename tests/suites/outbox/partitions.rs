@@ -40,6 +40,7 @@ async fn a_row_that_moves_to_another_partition_is_relayed_once() -> Result<()> {
     let again = "WITH gone AS (DELETE FROM outbox WHERE aggregateid = 'c' RETURNING *) INSERT INTO outbox TABLE gone";
     database.sql(again).await?;
     rig.expect(&["a", "b", "c", "c"]).await?;
+    relay.until_logged("deleted rows and inserted them again").await?;
     database.sql("UPDATE outbox SET stage = 1 - stage").await?;
     relay.stop().await?;
     assert_eq!(warnings(&relay).await?, "");
@@ -89,8 +90,17 @@ async fn rows_that_come_or_go_with_a_partition_stop_the_relay_and_upkeep_does_no
     ] {
         database.sql(&upkeep).await?;
     }
+    // No transaction id shows that this row is older than the attachment.
+    let hidden = format!("SAVEPOINT s; {}; RELEASE s", insert("six", 6));
+    database
+        .sql(&format!("BEGIN; {}; {hidden}; {}; COMMIT", table("six"), attach("six", 6)))
+        .await?;
+    let born = "CREATE TABLE seven PARTITION OF outbox FOR VALUES IN (7)";
+    database.sql(&format!("{born}; {}", insert("outbox", 7))).await?;
     relay.start().await?;
-    rig.expect(&["a", "2", "3", "0"]).await?;
+    rig.expect(&["a", "2", "3", "0", "7"]).await?;
+    let log = relay.output();
+    ensure!(log.contains("six has rows at its first check") && !log.contains("seven"), "{log}");
     relay.stop().await?;
 
     database.sql(&attach("old", 1)).await?;

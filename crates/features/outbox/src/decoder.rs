@@ -103,7 +103,7 @@ impl<'a> SlotDecoder<'a> {
             _ if rows.fault.is_some() => {}
             SlotMessage::Begin { commit } => {
                 self.commit = commit;
-                self.moves.deleted = None;
+                self.moves.begin_transaction();
                 self.row = Some(CommitMark::before(commit.lsn));
             }
             SlotMessage::Commit { end } => {
@@ -128,7 +128,9 @@ impl<'a> SlotDecoder<'a> {
                 rows.fault = self.insert(&values, rows).err();
             }
             SlotMessage::Delete { table, values } if table == own_table => {
-                self.moves.deleted = Some(values);
+                if let Some(mapper) = &self.mapper {
+                    self.moves.note_deletion(values, mapper);
+                }
             }
             _ => {}
         }
@@ -148,6 +150,7 @@ impl<'a> SlotDecoder<'a> {
             let position =
                 RelayPosition { mark: *row, last_commit: self.commit, ..rows.end.clone() };
             if !is_move {
+                self.moves.warn_of_repetition(values, mapper);
                 let record = mapper.map(values, position.encode())?;
                 rows.bytes += memory_of(&record, values);
                 rows.records.push(record);

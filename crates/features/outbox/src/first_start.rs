@@ -145,7 +145,12 @@ impl FirstStart<'_, '_> {
         let table = &self.reader.setup.table;
         let is_skipped = self.reader.options.skips_existing();
         let mut updated = DeletionKeys::default();
-        if is_skipped {
+        if is_skipped && done < progress.total {
+            let left = progress.total - done;
+            tracing::warn!(
+                "skipping the {left} rows that the interrupted first start has not relayed"
+            );
+        } else if is_skipped {
             tracing::warn!("skipping the rows of {} that are older than the slot", table.name);
         } else if progress.total > 0 && done < CommitMark::EXISTING.rows {
             let mut resumed = progress.clone();

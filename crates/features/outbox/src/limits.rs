@@ -116,3 +116,6 @@ pub const MONITORING_CONNECTIONS_MAX: usize = 64;
 /// The time for one request to it.
 #[cfg(feature = "cli")]
 pub const MONITORING_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The deleted rows of one transaction that are compared with its later inserts.
+pub const DELETED_IDS_MAX: usize = 100_000;

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::limits::READY_SILENCE_MAX;
+use crate::position::Lsn;
 use crate::setup::DatabaseSetup;
 
 /// The figures that a relay leaves while it runs. They contain no name and no text of an error.
@@ -17,6 +18,8 @@ pub struct RelayMonitor(watch::Sender<RelayFigures>);
 struct RelayFigures {
     is_streaming: bool,
     is_held_back: bool,
+    /// The end of the WAL at the last inspection.
+    wal_end: Lsn,
     /// The last report that Ottla has stored, and when.
     stored: Option<(WorkerReport, Instant)>,
     retained_bytes: Option<u64>,
@@ -32,7 +35,7 @@ impl RelayMonitor {
         match &figures.stored {
             _ if !figures.is_streaming => Some("the relay does not stream; see its log"),
             _ if figures.is_held_back => {
-                Some("a slot of synchronized_standby_slots has no standby")
+                Some("a slot of synchronized_standby_slots has no standby, or one that lags")
             }
             Some((_, time)) if time.elapsed() > READY_SILENCE_MAX => {
                 Some("the relay waits for Ottla")
@@ -99,7 +102,10 @@ impl RelayMonitor {
                 tracing::warn!("{warning}");
             }
             figures.warnings = warnings;
-            figures.is_held_back = setup.is_held_back();
+            let earlier_end = std::mem::replace(&mut figures.wal_end, setup.server.wal_end);
+            let is_behind =
+                setup.server.replicas.synchronized_end.is_some_and(|end| end < earlier_end);
+            figures.is_held_back = setup.is_held_back() || is_behind;
             figures.retained_bytes = setup.retained_bytes();
             let room_bytes = setup.slot.as_ref().and_then(|slot| slot.room_bytes);
             figures.room_bytes = room_bytes.map(|bytes| bytes.try_into().unwrap_or(0));

@@ -41,6 +41,8 @@ struct MemberPartition {
     is_pending: bool,
     /// Whether that transaction has also created it.
     is_new_table: bool,
+    /// Whether `CREATE TABLE … PARTITION OF` has created it, so that it was empty.
+    is_made_as_partition: bool,
 }
 
 #[derive(Deserialize)]
@@ -81,6 +83,13 @@ pub(crate) async fn check_partitions(
                 extend_digest(member.oid.into(), &member.attached.to_be_bytes()),
                 format!("partition {} was attached with rows, which no slot has", member.name),
             ));
+        } else if !member.is_made_as_partition && has_pages(queries, member).await? {
+            tracing::warn!(
+                "partition {} has rows at its first check; if it had some before ATTACH PARTITION, they are \
+                 not relayed: insert those into {} again",
+                member.name,
+                table.name
+            );
         }
     }
     for partition in found.detached.iter().filter(|partition| partition.may_hide_rows) {
@@ -149,6 +158,8 @@ fn known_in(memo: &RelayMemo, oid: u32) -> Option<KnownPartition> {
 }
 
 /// Whether a partition has rows from before its attachment. It is read through the parent, for which the role has its rights.
+///
+/// Transaction ids do not show every such row: a savepoint, an older attaching transaction or an update hides it.
 async fn has_attached_rows(
     queries: &mut DatabaseConnection,
     table: &TableFacts,
@@ -157,8 +168,7 @@ async fn has_attached_rows(
     let MemberPartition { oid, attached, command, .. } = member;
     let leaves = format!("SELECT relid::oid FROM pg_partition_tree('{oid}')");
     if !table.is_readable() {
-        let sql = format!("SELECT FROM ({leaves}) leaves WHERE pg_relation_size(relid) > 0");
-        return Ok(!member.is_new_table && queries.exists(&sql).await?);
+        return Ok(!member.is_new_table && has_pages(queries, member).await?);
     }
     // The bounds let the planner skip the other partitions.
     let bounds = format!("SELECT coalesce(pg_get_partition_constraintdef('{oid}'), 'true')");
@@ -171,6 +181,19 @@ async fn has_attached_rows(
     let sql =
         format!("SELECT FROM {name} WHERE ({bounds}) AND tableoid IN ({leaves}) AND ({is_older})");
     queries.exists(&sql).await
+}
+
+/// Whether a partition has, or has had, any row. This needs no right.
+async fn has_pages(
+    queries: &mut DatabaseConnection,
+    member: &MemberPartition,
+) -> OutboxResult<bool> {
+    let oid = member.oid;
+    queries
+        .exists(&format!(
+            "SELECT FROM pg_partition_tree('{oid}') WHERE pg_relation_size(relid) > 0"
+        ))
+        .await
 }
 
 /// Whether a detached partition has rows that may have committed after the last inspection.

@@ -4,6 +4,8 @@
 -- created the table. A concurrent detachment leaves a CHECK constraint in the place of the bounds, except for a hash
 -- partition; that is not known for versions after 18.
 --
+-- `ATTACH PARTITION` updates every column of a table, which `CREATE TABLE ... PARTITION OF` writes with the table's type.
+--
 -- A partition that came and went since `given.horizon` is not known. It shows as a new table with the root's columns, all of
 -- which one later transaction has updated. That counts unless another partitioned table could have been its parent.
 , tree AS (
@@ -29,7 +31,8 @@
     has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
       AND NOT row_security_active(c.oid) AS is_readable,
     pg_stat_get_tuples_inserted(c.oid) % 4294967296 AS inserts,
-    (SELECT xmin FROM pg_depend WHERE classid = 'pg_type'::regclass AND objid = c.reltype AND deptype = 'i') AS created
+    (SELECT xmin FROM pg_depend WHERE classid = 'pg_type'::regclass AND objid = c.reltype AND deptype = 'i') AS created,
+    (SELECT cmin::text::bigint FROM pg_depend WHERE classid = 'pg_type'::regclass AND objid = c.reltype AND deptype = 'i') AS creation
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   WHERE c.oid IN (SELECT member FROM tree UNION SELECT unnest(known) FROM given UNION SELECT oid FROM passing)
 )
@@ -37,7 +40,9 @@ SELECT json_build_object(
   'horizon', pg_snapshot_xmin(pg_current_snapshot())::text::numeric % 4294967296,
   'members', (SELECT coalesce(json_agg(json_build_object(
       'oid', oid::bigint, 'name', name, 'attached', attached::text::bigint, 'command', command::text::bigint,
-      'inserts', inserts, 'is_pending', is_pending, 'is_new_table', coalesce(created = attached, false)
+      'inserts', inserts, 'is_pending', is_pending, 'is_new_table', coalesce(created = attached, false),
+      'is_made_as_partition', EXISTS (SELECT FROM pg_attribute WHERE attrelid = oid AND attnum > 0
+        AND NOT attisdropped AND xmin = created AND cmin::text::bigint <= creation)
     ) ORDER BY age(attached), oid DESC), '[]') FROM tree JOIN related ON oid = member),
   'detached', (SELECT coalesce(json_agg(json_build_object(
       'oid', r.oid::bigint, 'name', name, 'inserts', inserts, 'is_readable', is_readable, 'is_pending', member IS NOT NULL,

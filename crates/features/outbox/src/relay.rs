@@ -167,7 +167,7 @@ impl<'a> TableRelay<'a> {
         let mut replication = connect(&address, ConnectionPurpose::Replication).await?;
         self.has_connected = true;
         let server = read_origin(&mut replication, &setup).await?;
-        let sink = Box::pin(self.own_source(&mut queries, &server, &setup)).await?;
+        let sink = Box::pin(self.own_source(&server, &setup)).await?;
         let stored = sink.position()?;
 
         let setup = take_slot(&mut queries, stored.as_ref(), options).await?;
@@ -216,7 +216,6 @@ impl<'a> TableRelay<'a> {
     /// Opens the source, or checks that it is still this relay's.
     async fn own_source(
         &mut self,
-        queries: &mut DatabaseConnection,
         origin: &TableOrigin,
         setup: &DatabaseSetup,
     ) -> OutboxResult<&mut RelaySink<'a>> {
@@ -240,7 +239,7 @@ impl<'a> TableRelay<'a> {
                     check_own_slot(&stored, memo.as_ref(), setup, options)?;
                 } else {
                     check_slot(None, setup, options)?;
-                    check_new_name(self.ottla, queries, setup, origin, options).await?;
+                    check_new_name(self.ottla, setup, origin, options).await?;
                 }
                 RelaySink::open(self.ottla, options, self.monitor).await?
             }

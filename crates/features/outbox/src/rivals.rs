@@ -6,7 +6,6 @@ use crate::error::{OutboxError, OutboxResult};
 use crate::memo::RelayMemo;
 use crate::options::RelayOptions;
 use crate::position::{RelayPosition, TableOrigin};
-use crate::postgres::DatabaseConnection;
 use crate::setup::DatabaseSetup;
 
 /// Fails if the options name another slot than the source's. The relay would end that slot's reader, and consume its rows.
@@ -34,38 +33,29 @@ pub(crate) fn check_own_slot(
 /// Fails if a new source would repeat rows that another source relays from the same table to the same topic.
 pub(crate) async fn check_new_name(
     ottla: &Ottla,
-    queries: &mut DatabaseConnection,
     setup: &DatabaseSetup,
     origin: &TableOrigin,
     options: &RelayOptions,
 ) -> OutboxResult<()> {
     let table_of = |origin: &TableOrigin| (origin.system, origin.database, origin.table);
-    let copies = !options.skips_existing() && !options.adopts_slot && setup.table.is_readable();
     for source in ottla.sources().await? {
         let position = source.position.as_ref().and_then(RelayPosition::decode);
         let Some((position, memo)) = position.zip(RelayMemo::decode(&source.note)) else {
             continue;
         };
-        let Some(&is_running) = setup.server.slots.get(&memo.slot) else { continue };
-        if table_of(&position.origin) != table_of(origin)
+        if !setup.server.slots.contains_key(&memo.slot)
+            || table_of(&position.origin) != table_of(origin)
             || memo.topic != options.topic.digest()
             || memo.slot == options.slot()
         {
             continue;
         }
-        let relayed_rows = format!(
-            "SELECT FROM {} WHERE age(xmin) NOT BETWEEN 0 AND age('{}'::xid) OR age(xmin) >= age('{}'::xid)",
-            setup.table.own_rows(),
-            memo.horizon,
-            position.last_commit.xid
-        );
-        if is_running || (copies && queries.exists(&relayed_rows).await?) {
-            return Err(OutboxError::fault(format!(
-                "source {} already relays {} to the same topic, so the new source {} would repeat \
-                 rows; pass --name={0}, or retire that relay and drop its slot {}",
-                source.name, setup.table.name, options.name, memo.slot
-            )));
-        }
+        // Even a stopped relay would later repeat the rows that its slot keeps meanwhile.
+        return Err(OutboxError::fault(format!(
+            "source {} already relays {} to the same topic, so the new source {} would repeat \
+             rows; pass --name={0}, or retire that relay and drop its slot {}",
+            source.name, setup.table.name, options.name, memo.slot
+        )));
     }
     Ok(())
 }

@@ -67,6 +67,8 @@ pub(crate) struct ReplicaFacts {
     may_emit: bool,
     /// Whether `synchronized_standby_slots` has a slot.
     pub has_synchronized_slots: bool,
+    /// The standbys of those slots have the WAL up to here.
+    pub synchronized_end: Option<Lsn>,
     /// The slots of that setting which are missing or inactive.
     pub absent_slots: Vec<String>,
 }

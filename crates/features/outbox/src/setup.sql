@@ -24,6 +24,7 @@ SELECT json_build_object(
         'may_emit', (SELECT bool_and(has_function_privilege(oid, 'EXECUTE')) FROM pg_proc
           WHERE proname = 'pg_logical_emit_message' AND proargtypes[2] = 'text'::regtype),
         'has_synchronized_slots', count(*) > 0,
+        'synchronized_end', min((SELECT restart_lsn - '0/0' FROM pg_replication_slots WHERE slot_name = listed[1])),
         'absent_slots', coalesce(json_agg(listed[1]) FILTER (WHERE NOT EXISTS (SELECT FROM pg_replication_slots
           WHERE slot_name = listed[1] AND slot_type = 'physical' AND active)), '[]'))
       FROM regexp_matches(lower(current_setting('synchronized_standby_slots', true)), '[a-z0-9_]+', 'g') AS listed)),

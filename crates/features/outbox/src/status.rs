@@ -93,15 +93,15 @@ impl<'a> CheckedDatabase<'a> {
         let mut status = self.progress(stored.as_ref());
         status.warnings.extend(standby_warnings(&self.primary, &self.setup, options).await);
         let report = WorkerReport::decode(note).unwrap_or_default();
+        if let Some(failure) = &report.failure {
+            status.warnings.push(format!("the relay's last error was: {failure}"));
+        }
         if status.active
             || self.setup.is_held_back()
             || (status.existing_rows_left > 0 && is_advancing(&report))
         {
             return Ok((status, PendingTopics::new()));
         }
-        let failure =
-            report.failure.map(|failure| format!("the relay's last error was: {failure}"));
-        status.warnings.extend(failure);
         let reader = ExistingReader {
             options,
             setup: &self.setup,
@@ -122,7 +122,7 @@ impl<'a> CheckedDatabase<'a> {
         let origin = read_origin(replication, setup).await?;
         let Some(stored) = stored else {
             check_slot(None, setup, options)?;
-            return check_new_name(ottla, queries, setup, &origin, options).await;
+            return check_new_name(ottla, setup, &origin, options).await;
         };
         check_origin(&stored.origin, &origin, options)?;
         check_timeline(replication, stored, &origin, options).await?;

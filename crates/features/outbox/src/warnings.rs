@@ -89,7 +89,7 @@ fn move_warning(setup: &DatabaseSetup, options: &RelayOptions) -> Option<String>
     if !has_deletions {
         let publication = escape_identifier(&options.publication());
         remedies
-            .push(format!("run: ALTER PUBLICATION {publication} SET (publish = 'insert, delete')"));
+            .push(format!("run: ALTER PUBLICATION {publication} SET (publish = 'insert, delete'), which a relay that has run must accept with --accept-publication"));
     }
     (!remedies.is_empty()).then(|| {
         format!(
