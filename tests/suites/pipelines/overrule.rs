@@ -42,6 +42,17 @@ async fn an_instance_is_failed_retried_and_run_again() -> Result<()> {
     ensure!(pipeline.last_detail("0-0").await?.contains("too late"));
     ensure!(pipeline.outputs("a").await? == json!([2, 3]));
 
+    // The number of a discarded run is not used again.
+    pipeline.operate("rerun", named.clone()).await?.json(200)?;
+    pipeline.tasks("a", 4).await?;
+    for operation in ["fail", "discard", "rerun"] {
+        pipeline.operate(operation, named.clone()).await?.json(200)?;
+    }
+    let task = pipeline.tasks("a", 5).await?.remove(4);
+    ensure!(task["run"] == 5, "{task}");
+    pipeline.succeed(&task, 5).await?;
+    pipeline.until("/counts/completed", 3).await?;
+
     let mut client = RawClient::connect(&server.bootstrap()).await?;
     topic::delete_records(&mut client, "orders", 1).await?;
     let refusal = pipeline.operate("rerun", named).await?.json(404)?;

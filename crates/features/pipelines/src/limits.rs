@@ -82,7 +82,7 @@ pub const RECORDS_PER_BATCH_BYTE: usize = 24;
 /// A source record is written about twice: as a payload, and in a task.
 pub const WRITES_PER_READ: usize = 2;
 
-/// A written record is in memory twice: by itself, and in its batch.
+/// A written record is in memory twice: in its open batch, and in the finished one.
 pub const WRITTEN_COPIES: usize = 2;
 
 /// The memory of a round grows in such steps, so that few decisions touch the node's budget.
@@ -118,6 +118,9 @@ pub const ABANDONED_TASKS_MAX: usize = 32;
 
 /// A time-out that has ended without an engine gets this much more, once. It covers the reconnection of a producer.
 pub const OUTAGE_GRACE_MS: i64 = 15_000;
+
+/// The wait for the results of tasks that a member has committed as it left. Its producer may still be sending them.
+pub const RETURN_GRACE_MS: i64 = 5_000;
 
 /// The strikes of a partition at which its tasks are taken back: three lost members that have answered nothing. Once a stage
 /// is isolated, two suffice.

@@ -11,7 +11,7 @@ use crate::limits::HANDLED_INSTANCES_MAX;
 use crate::log::PipelineAccess;
 use crate::reports::{FailedHandled, FailedSelection};
 use crate::stored::{
-    self, FAILED_PARTITION, InstanceId, InstanceRecord, RUNNING_PARTITION, StagePhase,
+    self, FAILED_PARTITION, InstanceId, InstanceRecord, RUNNING_PARTITION, StagePhase, payload_key,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -129,6 +129,11 @@ impl InstancePlan {
         } else {
             progress.release_version(record.version);
             self.writes.remove_payloads(key, version);
+            if record.run > 1 {
+                // If an earlier run has completed, a rerun must not give the number of this one to other outputs.
+                let run = stored::encode(&record.run);
+                self.writes.push_state(FAILED_PARTITION, &payload_key(key, None), Some(&run));
+            }
         }
         Ok(())
     }

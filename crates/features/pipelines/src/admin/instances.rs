@@ -1,6 +1,6 @@
 //! Lists and histories of instances. They are read from the topics, so they need no engine and no index.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -222,10 +222,8 @@ impl Pipelines {
             }
         }
         match Box::pin(find_completed(access, key)).await? {
-            Some(record) => Ok(described(&documents, key, record, State::Completed)),
-            None => Err(PipelineError::not_found(format!(
-                "no instance has the id {key}: its record was filtered, it was discarded, or it has completed too long ago"
-            ))),
+            Ok(record) => Ok(described(&documents, key, record, State::Completed)),
+            Err(results) => Err(unknown_instance(&documents, key, &results)),
         }
     }
 }
@@ -272,7 +270,7 @@ async fn completed_page(
 pub(super) async fn find_completed(
     access: PipelineAccess<'_>,
     key: InstanceId,
-) -> PipelineResult<Option<InstanceRecord>> {
+) -> PipelineResult<Result<InstanceRecord, LateResults>> {
     let (topic, offsets) = history(access).await?;
     let first = offsets.start.max(offsets.end - HISTORY_SEARCH_OFFSETS_MAX);
     let wanted = key.encode();
@@ -297,7 +295,7 @@ pub(super) async fn find_completed(
         reader.scan(&topic, 0, start..end, &mut visit).await?;
         end = start;
     }
-    let Some((offset, value)) = found else { return Ok(None) };
+    let Some((offset, value)) = found else { return Ok(Err(notes)) };
     let mut record: InstanceRecord = stored::decode(&value, "instance")?;
     for (slot, late) in notes.split_off(&offset).into_values() {
         // A stage that has had only one task can only have got its result again.
@@ -306,7 +304,27 @@ pub(super) async fn find_completed(
             record.note_late(slot, late);
         }
     }
-    Ok(Some(record))
+    Ok(Ok(record))
+}
+
+/// The notes of an instance's results that did not count, with their slots, by their offsets in the history.
+type LateResults = BTreeMap<i64, (usize, LateResult)>;
+
+fn unknown_instance(
+    documents: &PipelineDocuments,
+    key: InstanceId,
+    results: &LateResults,
+) -> PipelineError {
+    let mut message = format!(
+        "no instance has the id {key}: its record was filtered, it was discarded, or it has completed too long ago"
+    );
+    let stages = results.values().filter_map(|(slot, _)| documents.progress.stages.get(*slot));
+    let names: BTreeSet<&str> = stages.map(|stage| stage.name.as_str()).collect();
+    if !names.is_empty() {
+        message += "; a valid result has come since, so the work was done in these stages: ";
+        message += &Vec::from_iter(names).join(", ");
+    }
+    PipelineError::not_found(message)
 }
 
 fn described(

@@ -13,7 +13,7 @@ use crate::messages::{LogRecord, source_json};
 use crate::reports::InstanceEventKind;
 use crate::stored::{
     self, FAILED_PARTITION, InstanceId, InstanceRecord, KeptSource, PAYLOAD_PARTITION,
-    RUNNING_PARTITION, StagePhase, payload_key, shortened,
+    PipelineDocuments, RUNNING_PARTITION, StagePhase, payload_key, shortened,
 };
 
 const FAILED_BY_OPERATOR: &str = "an operator has failed the instance";
@@ -109,7 +109,7 @@ pub(super) async fn plan_rerun(
             return Err(PipelineError::conflict(format!("instance {key} {state}")));
         }
     }
-    let completed = Box::pin(find_completed(access, key)).await?.ok_or_else(|| {
+    let completed = Box::pin(find_completed(access, key)).await?.map_err(|_| {
         PipelineError::not_found(format!(
             "no completed instance has the id {key}: see `ottla pipeline instances`"
         ))
@@ -127,11 +127,12 @@ pub(super) async fn plan_rerun(
         )));
     }
     plan.check_queue()?;
+    let last_run = completed.run.max(Box::pin(discarded_run(access, documents, key)).await?);
     let end = bounds[PAYLOAD_PARTITION as usize].high_watermark.0;
     plan.writes.set_end(TargetPartition::of_state(PAYLOAD_PARTITION), end);
     let progress = &mut plan.documents.progress;
     let mut record = InstanceRecord {
-        run: completed.run.saturating_add(1),
+        run: last_run.saturating_add(1),
         is_queued: true,
         source: Some(plan.writes.push_state(
             PAYLOAD_PARTITION,
@@ -151,6 +152,26 @@ pub(super) async fn plan_rerun(
     plan.writes.push_state(RUNNING_PARTITION, &key.encode(), Some(&stored::encode(&record)));
     plan.handled.instances = 1;
     Ok(plan)
+}
+
+/// The last run of an instance that was discarded after its first one; else 0.
+async fn discarded_run(
+    access: PipelineAccess<'_>,
+    documents: &PipelineDocuments,
+    key: InstanceId,
+) -> PipelineResult<u32> {
+    let (state, bounds) = access.state(documents).await?;
+    let bounds = bounds[FAILED_PARTITION as usize];
+    let wanted = payload_key(key, None);
+    let mut found = None;
+    let mut visit = |record: LogRecord| {
+        if record.key.as_deref() == Some(&wanted) {
+            found = record.value;
+        }
+    };
+    let offsets = bounds.log_start.0..bounds.last_stable.0;
+    LogReader::new(access).scan(&state, FAILED_PARTITION, offsets, &mut visit).await?;
+    found.map_or(Ok(0), |value| stored::decode(&value, "run"))
 }
 
 /// The record of an instance in the source. A completed instance keeps no copy.

@@ -15,6 +15,7 @@ impl LaneTask {
             timeout_ms: timeout_ms.cast_signed(),
             clock: RunningClock::default(),
             lost_members: 0,
+            is_rewritten: false,
         }
     }
 }
@@ -30,9 +31,16 @@ impl PipelineJudge {
         let stage = &mut instance.record.stages[position];
         let place = stage.phase.task().expect("only a task has a time-out");
         let phase = clock.map_or(StagePhase::Issued(place), |clock| {
-            let RunningClock { due, holder, is_skipped, is_extended } = clock;
+            let RunningClock { due, holder, is_skipped, is_extended, is_returned } = clock;
             let due = self.now.wall + (due - self.now.steady);
-            StagePhase::Timed(TaskClock { place, due, holder, is_skipped, is_extended })
+            StagePhase::Timed(TaskClock {
+                place,
+                due,
+                holder,
+                is_skipped,
+                is_extended,
+                is_returned,
+            })
         });
         if std::mem::replace(&mut stage.phase, phase) != phase {
             self.instances.put(instance.key, instance.record, &mut self.writes);
@@ -69,13 +77,20 @@ impl PipelineJudge {
     fn recovered_clock(&self, phase: StagePhase, timeout_ms: i64) -> Option<(RunningClock, bool)> {
         let now = self.now;
         match phase {
-            StagePhase::Timed(TaskClock { due, holder, is_skipped, is_extended, .. }) => {
+            StagePhase::Timed(TaskClock {
+                due,
+                holder,
+                is_skipped,
+                is_extended,
+                is_returned,
+                ..
+            }) => {
                 let left = due.saturating_sub(now.wall).clamp(0, timeout_ms);
                 // It has ended without an engine, so an outage may have kept its result back.
                 let extends = left == 0 && !is_extended;
                 let due = now.steady + if extends { timeout_ms.min(OUTAGE_GRACE_MS) } else { left };
                 let is_extended = is_extended || extends;
-                Some((RunningClock { due, holder, is_skipped, is_extended }, extends))
+                Some((RunningClock { due, holder, is_skipped, is_extended, is_returned }, extends))
             }
             StagePhase::Issued(place) if place.is_started => {
                 let due = now.steady + timeout_ms;

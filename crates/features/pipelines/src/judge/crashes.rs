@@ -218,6 +218,7 @@ impl TaskLane {
     /// Counts the loss of its member, which has committed `passed`, against the records that the member could read.
     fn note_lost_member(&mut self, passed: Option<i64>) {
         self.passed = passed.unwrap_or(0);
+        self.crashes.has_lost_member = true;
         let seen_end = self.crashes.seen_end;
         let maps = [&mut self.taken, &mut self.held, &mut self.waiting];
         let tasks = maps.into_iter().flat_map(|tasks| tasks.range_mut(..seen_end));

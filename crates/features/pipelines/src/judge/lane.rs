@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::timers::{RunningClock, TaskRef, TaskTimers};
-use crate::limits::ABANDONED_TASKS_MAX;
+use crate::limits::{ABANDONED_TASKS_MAX, RETURN_GRACE_MS};
 use crate::stored::InstanceId;
 
 /// The tags of holders that are no members.
@@ -49,6 +49,8 @@ pub(super) struct LaneTask {
     pub clock: RunningClock,
     /// The members that have left their group while they may have had it.
     pub lost_members: u8,
+    /// It replaces an earlier record of the same attempt.
+    pub is_rewritten: bool,
 }
 
 /// The timers of one stage's tasks.
@@ -62,7 +64,14 @@ impl LaneTimers<'_> {
     /// Begins a whole time-out.
     pub fn start(&mut self, task: &mut LaneTask, holder: u64) {
         let due = self.now + task.timeout_ms;
-        task.clock = RunningClock { due, holder, is_skipped: false, is_extended: false };
+        task.clock = RunningClock { due, holder, ..RunningClock::default() };
+        self.run(task);
+    }
+
+    /// Begins the short wait after which a task is written again, as the same attempt.
+    fn start_return(&mut self, task: &mut LaneTask) {
+        let due = self.now + task.timeout_ms.min(RETURN_GRACE_MS);
+        task.clock = RunningClock { due, is_returned: true, ..RunningClock::default() };
         self.run(task);
     }
 
@@ -115,6 +124,16 @@ pub(super) struct LaneCrashes {
     pub seen_end: i64,
     /// The offset to which the engine has last moved the consumer group.
     pub skipped_to: i64,
+    /// Whether a member has left since the last look.
+    pub has_lost_member: bool,
+    /// The first task, if a share group's locks on it have ended without a result.
+    pub lost_locks: Option<LostLocks>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct LostLocks {
+    pub offset: i64,
+    pub count: u32,
 }
 
 /// Tasks are by their offsets.
@@ -199,6 +218,13 @@ impl TaskLane {
         if !self.first_locked.as_ref().is_some_and(|first| is_open(&first.offset)) {
             self.first_locked = None;
         }
+        if self.tag == LOCKS_HOLDER && tag == NO_HOLDER {
+            self.note_lost_lock();
+        }
+        let has_lost_member = std::mem::take(&mut self.crashes.has_lost_member);
+        if has_lost_member || (tag != self.tag && self.has_member()) {
+            self.return_passed(passed, seen.log_start, timers);
+        }
         // A task at the delivery limit is passed. Its last worker gets the whole time-out.
         if let Some(first) = &mut self.first_locked
             && (first.offset < passed || (has_stale_results && first.locks.count > 1))
@@ -228,6 +254,37 @@ impl TaskLane {
         let done = if is_same_member { passed - 1 } else { passed };
         self.abandoned = self.abandoned.split_off(&done.max(seen.log_start));
         lost
+    }
+
+    /// Takes back the unanswered tasks that a member has committed as it left. librdkafka then commits the last
+    /// transaction marker that it has prefetched, and so passes tasks that the worker has never seen.
+    ///
+    /// A worker that closes its consumer as it crashes does the same. So the first task returns only once.
+    fn return_passed(&mut self, passed: i64, log_start: i64, timers: &mut LaneTimers<'_>) {
+        let maps = [&self.held, &self.waiting];
+        let tasks = maps.into_iter().flat_map(|tasks| tasks.range(log_start.min(passed)..passed));
+        let mut tasks: Vec<(i64, LaneTask)> = tasks.map(|(at, task)| (*at, *task)).collect();
+        tasks.sort_unstable_by_key(|(offset, _)| *offset);
+        let suspects = usize::from(tasks.first().is_some_and(|(_, first)| first.is_rewritten));
+        for (offset, mut task) in tasks.into_iter().skip(suspects) {
+            self.remove(offset);
+            timers.start_return(&mut task);
+            self.taken.insert(offset, task);
+        }
+    }
+
+    fn note_lost_lock(&mut self) {
+        let Some(offset) = self.first_locked.as_ref().map(|first| first.offset) else { return };
+        let earlier = self.crashes.lost_locks.filter(|lost| lost.offset == offset);
+        let count = earlier.map_or(1, |lost| lost.count.saturating_add(1));
+        self.crashes.lost_locks = Some(LostLocks { offset, count });
+    }
+
+    /// The unanswered task whose locks keep ending, and how often they have.
+    pub fn task_with_lost_locks(&self) -> Option<(InstanceId, u32)> {
+        let LostLocks { offset, count } = self.crashes.lost_locks?;
+        let maps = [&self.waiting, &self.held, &self.taken];
+        maps.into_iter().find_map(|tasks| Some((tasks.get(&offset)?.instance, count)))
     }
 
     /// Starts the time-out of the first locked task, unless its worker is busy with an abandoned or a started one.

@@ -209,6 +209,10 @@ impl PipelineJudge {
             instance.record.stages[position].attempt += 1;
             instance.record.stages[position].phase = StagePhase::Ready;
             self.ready.push_back(ReadyTask { task, replaces: None });
+        } else if let Some(place) = stage.phase.task()
+            && self.stages[task.slot].take_if_returned(place)
+        {
+            self.ready.push_back(ReadyTask { task, replaces: Some(place.offset) });
         } else {
             let timeout_ms = instance.version.definition.stages[position].timeout_ms;
             let place = stage.phase.task().expect("only a task has a time-out");
@@ -268,7 +272,7 @@ impl PipelineJudge {
 
     /// The offset behind the committed records of the failed partition.
     pub fn failed_end(&self) -> i64 {
-        self.writes.first_offset(TargetPartition::of_state(FAILED_PARTITION))
+        self.writes.first_offset(TargetPartition::of_state(FAILED_PARTITION)).unwrap_or(0)
     }
 
     fn stage_with_timers(&mut self, slot: usize) -> (&mut StageTasks, LaneTimers<'_>) {

@@ -203,7 +203,9 @@ impl PipelineJudge {
         let place = TaskPlace { topic, partition, offset, is_started: false };
         let timeout_ms = instance.version.definition.stages[position].timeout_ms;
         let task = TaskRef { instance: instance.key, slot: stage.slot };
-        self.stages[stage.slot].add(place, LaneTask::new(task, stage, timeout_ms));
+        let is_rewritten = stage.phase.task().is_some();
+        let added = LaneTask { is_rewritten, ..LaneTask::new(task, stage, timeout_ms) };
+        self.stages[stage.slot].add(place, added);
         self.documents.progress.stages[stage.slot].issued += 1;
         stage.phase = StagePhase::Issued(place);
         instance.record.note(position, InstanceEventKind::Issued, None, self.now.wall);

@@ -18,6 +18,7 @@ pub(super) struct RunningClock {
     pub holder: u64,
     pub is_skipped: bool,
     pub is_extended: bool,
+    pub is_returned: bool,
 }
 
 /// At most one timer for each task.

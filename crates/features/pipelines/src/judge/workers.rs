@@ -8,6 +8,7 @@
 //! | held | it is the first locked one of its partition, and no task that was locked with it is answered | runs, and ends with the lock |
 //! | held | a member has its partition, and has skipped it, or would answer it next and is not busy | runs, and ends when the member leaves |
 //! | taken | a group's offset has passed it, or a worker has reported its start | runs |
+//! | taken | a member has committed it as it left | is short, and uses no attempt |
 //! | taken | a reader without these groups has answered a later task of its partition | runs |
 //!
 //! A member is *busy* while it is known to work on something else: an earlier task, a task that has timed out, or records
@@ -75,8 +76,13 @@ impl StageTasks {
         Self { topic, lanes, ..Self::default() }
     }
 
+    /// The partitions take turns. If some have a member, only those do.
     pub fn next_partition(&mut self) -> i32 {
-        self.turn = (self.turn + 1) % self.lanes.len();
+        let count = self.lanes.len();
+        let next = (self.turn + 1) % count;
+        // Members learn of a new partition only with their next metadata, which can take minutes.
+        let mut turns = (next..count).chain(0..next);
+        self.turn = turns.find(|turn| self.lanes[*turn].has_member()).unwrap_or(next);
         self.turn as i32
     }
 
@@ -163,6 +169,13 @@ impl StageTasks {
         for lane in &mut self.lanes {
             lane.overdue.take_if(|overdue| *overdue == instance);
         }
+    }
+
+    /// Removes a task whose timer has ended, if it is written again as the same attempt.
+    pub fn take_if_returned(&mut self, place: TaskPlace) -> bool {
+        let Some(lane) = self.lane(place) else { return false };
+        let is_returned = lane.taken.get(&place.offset).is_some_and(|task| task.clock.is_returned);
+        is_returned && lane.taken.remove(&place.offset).is_some()
     }
 
     /// The time-out of a task has ended. Returns whether a member has left while it may have had the task.
@@ -276,6 +289,8 @@ impl StageTasks {
         let overdue = self.lanes.iter().filter_map(|lane| lane.overdue);
         let crashing = self.lanes.iter().filter(|lane| lane.crashes.strikes > 0);
         let suspects = crashing.filter_map(|lane| Some(lane.unread().next()?.1.instance));
+        let unlocked = self.lanes.iter().filter_map(TaskLane::task_with_lost_locks);
+        let (unlocked, lost_locks) = unlocked.max_by_key(|(_, count)| *count).unzip();
         StageHealth {
             name: progress.name.clone(),
             waiting: waiting + withheld,
@@ -285,9 +300,13 @@ impl StageTasks {
             workers: self.members,
             unserved_since: self.unserved_since,
             withheld,
-            lost_workers: self.lost_in_a_row(),
+            lost_workers: self.lost_in_a_row().max(lost_locks.unwrap_or(0)),
             overdue_since: self.overdue_since,
-            suspect: overdue.chain(suspects).next().map(|instance| instance.to_string()),
+            suspect: overdue
+                .chain(suspects)
+                .chain(unlocked)
+                .next()
+                .map(|instance| instance.to_string()),
         }
     }
 

@@ -93,7 +93,9 @@ pub(crate) struct PartitionWrites {
     /// For each output, the result that it comes from.
     pub origins: Vec<ResultPlace>,
     /// The offset that the first record gets, unless another producer writes there.
-    pub first_offset: i64,
+    first_offset: i64,
+    /// Whether that offset follows from a look at the partition.
+    is_end_known: bool,
     records: usize,
     /// The bytes of the last round that the batches have not reached yet. A buffer that grows would be copied.
     expected_bytes: usize,
@@ -140,6 +142,7 @@ impl PartitionWrites {
         let markers = i64::from(self.records > 0);
         Self {
             first_offset: self.first_offset + self.records as i64 + markers,
+            is_end_known: self.is_end_known,
             expected_bytes: self.batches.iter().map(|batch| batch.builder.bytes()).sum(),
             ..Self::default()
         }
@@ -163,12 +166,15 @@ impl RoundWrites {
 
     /// Notes the offset behind the committed records of a partition.
     pub fn set_end(&mut self, place: TargetPartition, end: i64) {
-        self.partitions.entry(place).or_default().first_offset = end;
+        let writes = self.partitions.entry(place).or_default();
+        writes.first_offset = end;
+        writes.is_end_known = true;
     }
 
-    /// The offset that the first record of a partition should get.
-    pub fn first_offset(&self, place: TargetPartition) -> i64 {
-        self.partitions.get(&place).map_or(0, |writes| writes.first_offset)
+    /// The offset that the first record of a partition should get, if its end is known.
+    pub fn first_offset(&self, place: TargetPartition) -> Option<i64> {
+        let writes = self.partitions.get(&place)?;
+        writes.is_end_known.then_some(writes.first_offset)
     }
 
     /// The offset that the next record of a partition should get.

@@ -187,7 +187,8 @@ impl<'a> PipelineWriter<'a> {
                         .0;
                     // Instances refer to their payloads by offset.
                     if batch.place == TargetPartition::of_state(PAYLOAD_PARTITION)
-                        && writes.first_offset(batch.place) + batch.records.start as i64 != base
+                        && let Some(first) = writes.first_offset(batch.place)
+                        && first + batch.records.start as i64 != base
                     {
                         let message =
                             format!("another producer writes the topic {}: stop it", topic.name);

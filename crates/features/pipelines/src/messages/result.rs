@@ -69,7 +69,7 @@ impl<'a> WorkerResult<'a> {
             _ => Err("the result is no JSON object".to_owned()),
         };
         let named = match &mut fields {
-            Ok(fields) => fields.task.take(),
+            Ok(fields) => fields.task.take().filter(|task| !task.is_empty()),
             Err(_) => serde_json::from_slice::<TokenField>(value).ok().map(|field| field.task),
         };
         let key = str::from_utf8(record.key.as_deref().unwrap_or_default()).unwrap_or_default();
@@ -97,7 +97,7 @@ impl<'a> WorkerResult<'a> {
         match fields.started {
             Some(true) if !has_outputs => Ok(WorkerReport::Started),
             Some(false) if !has_outputs => Err("`started` of a result can only be true".to_owned()),
-            _ if fields.retry.is_some() && !has_zero_values => {
+            _ if fields.retry.is_some_and(|retry| retry || !has_outputs) && !has_zero_values => {
                 Err("the result has `retry` without `error`".to_owned())
             }
             _ => fields.outputs(declared).map(WorkerReport::Outputs),

@@ -148,9 +148,11 @@ pub(crate) struct TaskClock {
     pub is_skipped: bool,
     /// It has ended once while no engine ran, and was extended.
     pub is_extended: bool,
+    /// A member that has left may never have read the task. At `due` it is written again, as the same attempt.
+    pub is_returned: bool,
 }
 
-wire_struct!(TaskClock { place, due, holder, is_skipped, is_extended });
+wire_struct!(TaskClock { place, due, holder, is_skipped, is_extended, is_returned });
 
 /// A valid result that did not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -80,8 +80,15 @@ fn an_instance_has_its_golden_bytes() {
     let stages = "04 00050106000000 010306020401000000 0204080108010165 0301000000";
     assert_stored(&record, &format!("01 01 01 d00f 00 0112 {stages} 01 0a040201010165"));
     assert_stored(&vec![StagePhase::Ready, StagePhase::Failed], "01 02 02 06");
-    let clock = TaskClock { place, due: 4, holder: 5, is_skipped: true, is_extended: false };
-    assert_stored(&StagePhase::Timed(clock), "01 07 06020401 08 05 01 00");
+    let clock = TaskClock {
+        place,
+        due: 4,
+        holder: 5,
+        is_skipped: true,
+        is_extended: false,
+        is_returned: true,
+    };
+    assert_stored(&StagePhase::Timed(clock), "01 07 06020401 08 05 01 00 01");
     assert_stored(&LateResult { time: 4, attempt: 2 }, "01 08 02");
 }
 

@@ -188,3 +188,63 @@ fn the_record_of_an_ended_attempt_is_skipped_and_blames_no_other() {
     crew.run();
     assert_eq!((crew.court.counts().completed, crew.court.judge.attempts.errors), (2, 0));
 }
+
+/// The member commits all that it has prefetched, and leaves.
+fn close_with_prefetched(crew: &mut Crew) {
+    crew.look(true);
+    for (partition, committed) in (0..).zip(&mut crew.committed) {
+        *committed =
+            crew.court.logs.get(&("a.tasks".to_owned(), partition)).map_or(0, Vec::len) as i64;
+    }
+    crew.member += 1;
+    crew.look(false);
+}
+
+#[test]
+fn tasks_that_a_member_commits_as_it_leaves_return_without_an_attempt() {
+    let mut crew = Crew::new((0..10).map(Value::from));
+    let tasks = crew.court.take("a");
+    close_with_prefetched(&mut crew);
+    // Its producer still had this result.
+    crew.court.succeed(&tasks[0], 1);
+    crew.court.restart();
+    crew.court.pass(crate::limits::RETURN_GRACE_MS);
+    assert_eq!((crew.court.take("a"), crew.court.retrying()), (tasks[1..].to_vec(), 0));
+}
+
+#[test]
+fn a_record_whose_worker_closes_its_consumer_as_it_crashes_uses_its_attempts() {
+    let mut crew = Crew::new([json!("poison")]);
+    for _ in 0..4 {
+        assert_eq!(crew.court.counts().failed, 0);
+        close_with_prefetched(&mut crew);
+        crew.court.pass(timeouts::TIMEOUT_MS);
+        crew.court.pass(timeouts::TIMEOUT_MS);
+    }
+    assert_eq!(crew.court.counts().failed, 1);
+}
+
+#[test]
+fn a_task_whose_locks_keep_ending_is_reported_until_its_result() {
+    let mut court = started(1);
+    let lane = |holder| LaneSighting { holder, passed: Some(0), ..LaneSighting::default() };
+    for lost in 1..3 {
+        court.see_each(vec![lane(Some(TaskHolder::Locks(1))); 2]);
+        court.see_each(vec![lane(None); 2]);
+        let health = court.judge.stage_health().remove(0).1;
+        assert!(health.lost_workers == lost && health.suspect.is_some(), "{health:?}");
+    }
+    court.complete("a");
+    assert_eq!(court.judge.stage_health()[0].1.lost_workers, 0);
+}
+
+#[test]
+fn a_partition_that_no_member_knows_gets_no_task() {
+    let mut court = started(0);
+    let held =
+        LaneSighting { holder: Some(TaskHolder::Member("m".into())), ..LaneSighting::default() };
+    court.see_each(vec![held, LaneSighting::default()]);
+    (0..4).for_each(|number| court.start(json!(number)));
+    court.commit();
+    assert_eq!(court.records("a.tasks", 0).len(), 4);
+}
