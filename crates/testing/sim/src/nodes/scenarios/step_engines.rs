@@ -28,10 +28,10 @@ const INPUT: &str = "events";
 const OUTPUT: &str = "numbered";
 
 /// The steps between two checkpoints.
-const CHECKPOINT_STEPS: u64 = 8;
+const CHECKPOINT_STEPS: u64 = 4;
 
-/// The records of one write. Most steps have several, so a kill can leave a part of a step.
-const WRITE_RECORDS: usize = 3;
+/// The writes of one step. A kill can so leave a part of a step.
+const WRITES_PER_STEP: usize = 2;
 
 const FEED_PAUSE: Duration = Duration::from_millis(40);
 const STEP_PAUSE: Duration = Duration::from_millis(100);
@@ -119,7 +119,7 @@ async fn run_steps(
         }
         lock(notes).note_step(step, &fed);
         output.start_step(step)?;
-        for part in fed.chunks(WRITE_RECORDS) {
+        for part in fed.chunks(fed.len().div_ceil(WRITES_PER_STEP).max(1)) {
             let numbered = (state.numbered..).zip(part);
             let results: Vec<_> = numbered
                 .map(|(number, record)| Record::new(format!("{number} {record}")))
@@ -240,7 +240,7 @@ impl World {
                 || (checkpoint > before && present.numbered > checkpoint.numbered)
         })?;
         // The fault meets the engine at any point of a step.
-        let pause_ms = self.random.below(200);
+        let pause_ms = self.random.below(600);
         self.pass(pause_ms)?;
         lock(notes).violation.take().map_or(Ok(()), Err)
     }
