@@ -145,6 +145,7 @@ async fn a_first_start_continues_after_its_bad_rows_are_corrected_or_deleted() -
         rig.expect(&expected).await?;
         rig.database.until_true("SELECT count(*) = 0 FROM outbox").await?;
         relay.stop().await?;
+        rig.database.sql(&format!("SELECT pg_drop_replication_slot('ottla_{name}')")).await?;
     }
     rig.done();
     Ok(())
