@@ -2,8 +2,8 @@
 //! partitions, so each result depends on the order of all earlier records.
 //!
 //! E1: a step that has ended has the same records in the same order when it is fed again.
-//! E2: the output has one result for each input record, with consecutive numbers.
-//! E3: the engine can always continue from its checkpoint.
+//! E2: the engine can always continue from its checkpoint, and writes one result for each input record, with consecutive
+//! numbers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -47,7 +47,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         name: "steps_through_a_restore",
         layout: slow_archive,
         run: World::step_through_restore,
-        defect: Some((RuleDefect::ArchiveNotAwaited, "E3")),
+        defect: Some((RuleDefect::ArchiveNotAwaited, "E2")),
     },
 ];
 
@@ -147,7 +147,7 @@ async fn run_engine(bootstrap: String, engine: u32, notes: SharedEngineNotes) {
             return;
         }
         if matches!(error.kind(), ErrorKind::Invalid | ErrorKind::NotFound) {
-            lock(&notes).violation.get_or_insert(format!("E3: the engine has stopped: {error}"));
+            lock(&notes).violation.get_or_insert(format!("E2: the engine has stopped: {error}"));
             return;
         }
         delay(RESTART_PAUSE).await;
@@ -197,14 +197,23 @@ impl World {
         let notes = self.begin_steps()?;
         // The archive has the topics.
         self.pass(12_000)?;
-        self.until_steps_to_replay(&notes)?;
+        let before = lock(&notes).checkpoint;
+        self.within(RETURN_MS_MAX, "the engine has no checkpoint", |_| {
+            lock(&notes).checkpoint > before
+        })?;
+        // The first restore follows a checkpoint at once, and the second has steps behind one.
+        self.restore_engine(&notes)?;
+        self.restore_engine(&notes)?;
+        self.audit_steps(&notes)
+    }
+
+    fn restore_engine(&mut self, notes: &SharedEngineNotes) -> Result<(), Violation> {
         self.lose_all_disks();
         // Steps that were not durable may differ now.
-        let durable_end = lock(&notes).checkpoint.next_step;
-        lock(&notes).fed.retain(|step, _| *step < durable_end);
+        let durable_end = lock(notes).checkpoint.next_step;
+        lock(notes).fed.retain(|step, _| *step < durable_end);
         self.until_restored()?;
-        self.start_engine(self.guest_hosts()[0], &notes)?;
-        self.audit_steps(&notes)
+        self.start_engine(self.guest_hosts()[0], notes)
     }
 
     fn begin_steps(&mut self) -> Result<SharedEngineNotes, Violation> {
