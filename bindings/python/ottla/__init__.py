@@ -20,7 +20,15 @@ from ._handles import Consumer, Producer, Reader, ShareConsumer
 from ._instance import Broker, Ottla, connect, open
 from ._native import version
 from ._sources import AppendReceipt, OrderedSource, SourceRecord
-from ._steps import StepConsumer, StepEvent, StepInput, StepOutput, StepReader, StepReceipt, StepWarning
+from ._steps import (
+    StepConsumer,
+    StepEvent,
+    StepInput,
+    StepOutput,
+    StepReader,
+    StepReceipt,
+    StepWarning,
+)
 from ._values import PartitionRange, Position, Record, StoredRecord, Verdict
 
 __all__ = [
