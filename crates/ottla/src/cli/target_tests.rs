@@ -61,7 +61,7 @@ fn spellings(arg: &Arg) -> Vec<String> {
     let of_schemas = ["avro", "full", "http://n:7", "00000000-0000-0000-0000-000000000007"];
     let samples =
         ["7", "n:7", "7@n:7", "get=7", "7m", "user=7", "tag:a"].into_iter().chain(of_schemas);
-    let samples = samples.map(str::to_owned);
+    let samples = samples.chain(["127.0.0.1:7"]).map(str::to_owned);
     let spell =
         |value: String| flag.as_ref().map_or(value.clone(), |flag| format!("{flag}={value}"));
     listed.into_iter().chain(samples).map(spell).collect()

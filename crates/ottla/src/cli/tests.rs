@@ -35,6 +35,13 @@ fn every_command_has_examples() {
 fn call_in(pipeline: &str) -> Vec<&str> {
     let words = pipeline.split(' ').skip_while(|word| *word != "ottla");
     let words = words.take_while(|word| !["|", "<", ">"].contains(word));
+    // The first word of a quoted text stands for all of it.
+    let mut quotes = 0;
+    let words = words.filter(move |word| {
+        let is_outside = quotes % 2 == 0;
+        quotes += word.matches('\'').count();
+        is_outside
+    });
     let sample = |word| match word {
         "\"$RAFT_ID\"" => "7",
         "\"$TIME\"" => "10m",
