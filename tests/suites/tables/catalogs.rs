@@ -69,6 +69,7 @@ async fn the_catalog_shows_a_table_by_the_rights_on_its_topic_and_changes_nothin
     topic::create(&node.bootstrap(), "readable", 1).await?;
     traffic::write(&node.bootstrap(), "readable", 0, &numbered("again", 0..2))?;
     enable(&node, "readable", "key_value").await?;
+    until_table(&node, "readable", |report| report["rows"] == 3).await?;
     assert_eq!(until_written(&node, "readable").await?["rows"], 3);
     drop(node);
     scratch.done();
