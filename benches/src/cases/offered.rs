@@ -43,20 +43,15 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
     for run in 1..=bench.runs {
         for side in bench.sides_in(run) {
             println!("offered, run {run} of {}", bench.runs);
-            let modes = match side {
-                Side::Kafka => &["inline"][..],
-                _ => &["inline", "broker", "holder", "leader"],
-            };
-            for mode in modes.iter().cycle().skip(run as usize).take(modes.len()) {
-                std::fs::write(std::env::var("OTTLA_PROTOTYPE_MODE")?, mode)?;
-                ottla_env::delay(std::time::Duration::from_secs(1)).await;
-                for rate in [5.0, 200.0] {
-                    let figures = java.offer(rivals.of(side)?, rate, "").await?;
-                    add_point(bench, side, (mode, rate), &figures);
-                    let usage = &figures.usage;
-                    let per_cpu = figures.megabytes_per_second * usage.seconds / usage.cpu_seconds;
-                    bench.report.add_named(&point(mode, rate, "CPU"), "MB per CPU second", side, per_cpu);
-                    bench.report.add_named(&point(mode, rate, "Crossings"), "bytes per byte", side, usage.crossings);
+            // The baseline has rows, and no curves.
+            let tunings = if side == Side::Baseline { &TUNINGS[..1] } else { &TUNINGS[..] };
+            for &(tuning, settings) in tunings {
+                for rate in RATES {
+                    let figures = java.offer(rivals.of(side)?, rate, settings).await?;
+                    add_point(bench, side, (tuning, rate), &figures);
+                    if settings.is_empty() {
+                        add_rows(bench, side, rate, &figures);
+                    }
                 }
             }
         }
@@ -64,7 +59,6 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
     Ok(())
 }
 
-#[allow(dead_code)]
 fn add_point(bench: &mut Bench, side: Side, (tuning, rate): (&str, f64), figures: &JavaFigures) {
     let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage } = figures;
     let dollars = usage.dollars * MONTH_SECONDS / usage.seconds;
@@ -75,7 +69,6 @@ fn add_point(bench: &mut Bench, side: Side, (tuning, rate): (&str, f64), figures
     }
 }
 
-#[allow(dead_code)]
 fn add_rows(bench: &mut Bench, side: Side, rate: f64, figures: &JavaFigures) {
     let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage } = figures;
     if let Some((_, measure)) = JAVA_TAILS.iter().find(|(offered, _)| *offered == rate) {

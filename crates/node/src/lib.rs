@@ -48,7 +48,6 @@ mod find_cluster;
 mod health;
 mod http_listeners;
 mod jobs;
-mod journal_prototype;
 mod limits;
 mod listener_options;
 mod listener_security;

@@ -87,10 +87,9 @@ impl Node {
                 .await?;
             controller.own_bucket(bucket_options(context, &store));
             // It may lead already. The others must not wait for this node's object store then.
-            let service = context.options.security.control_service(controller.api());
-            let data_dir = &context.options.data_dir;
-            let holder = crate::journal_prototype::Holder::new(service, control.clone(), data_dir);
-            self.rpc.services.offer_control(Arc::new(holder));
+            self.rpc
+                .services
+                .offer_control(context.options.security.control_service(controller.api()));
         }
         let url = &context.options.store_url;
         let cluster = self.cluster_id();
@@ -228,9 +227,6 @@ impl Node {
         if !options.cluster.roles.has(Role::Broker) {
             return Ok(());
         }
-        let peers = self.rpc.peers.clone();
-        let control: Arc<dyn ControlPlane> =
-            Arc::new(crate::journal_prototype::Stager::new(control, peers, Arc::clone(store)));
         let parts = BrokerParts {
             is_log_in_bucket: context.options.controller.bucket_only,
             control: Arc::clone(&control),
