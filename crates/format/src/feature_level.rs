@@ -150,6 +150,9 @@ pub const FORWARDS_CANCELLED_FROM: FeatureLevel = FeatureLevel(16);
 /// From this level on, a broker can have several inline flushes in flight, and several changes of deliveries.
 pub const COMMAND_WINDOW_FROM: FeatureLevel = FeatureLevel(16);
 
+/// From this level on, the batches of an inline flush can be [staged](crate::staged).
+pub const JOURNALS_FROM: FeatureLevel = FeatureLevel(16);
+
 /// A controller that knows this level reads the last piece of the archive in the loan of a lease.
 pub const LENT_PIECE_FROM: FeatureLevel = FeatureLevel(16);
 

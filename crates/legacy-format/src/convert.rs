@@ -132,6 +132,7 @@ fn has_long_text(metadata: &GroupMetadata) -> bool {
 /// All records, each after its owner.
 fn records(old: &V1State, feature_level: FeatureLevel) -> impl Iterator<Item = StateRecord> {
     let counters = StateRecord::Counters(Counters {
+        staged_until: Counters::START.staged_until,
         time: old.counters.time,
         next_broker_epoch: BrokerEpoch(old.counters.next_broker_epoch),
         next_object: ObjectId(old.counters.next_object),

@@ -151,6 +151,19 @@ impl PreviousExtent {
     }
 }
 
+/// Reads a partition that is not the one before, so that a list has one encoding.
+pub(super) fn read_other_partition(
+    r: &mut ByteReader<'_>,
+    version: u8,
+    previous: PartitionId,
+) -> Result<PartitionId> {
+    let partition = PartitionId::decode(r, version)?;
+    if partition == previous {
+        return Err(DecodeError::Invalid { what: "repeated partition", value: 0 });
+    }
+    Ok(partition)
+}
+
 fn read_extent(
     r: &mut ByteReader<'_>,
     version: u8,
@@ -159,11 +172,7 @@ fn read_extent(
     let partition = if r.flag("same partition")? {
         previous.partition
     } else {
-        let partition = PartitionId::decode(r, version)?;
-        if partition == previous.partition {
-            return Err(DecodeError::Invalid { what: "repeated partition", value: 0 });
-        }
-        partition
+        read_other_partition(r, version, previous.partition)?
     };
     let base_offset = Offset(previous.end_offset.wrapping_add(r.zigzag("extent base offset")?));
     let last_offset_delta = r.narrow("extent last offset")?;

@@ -44,6 +44,7 @@ mod owned;
 mod security;
 mod sequences;
 mod share;
+mod staged;
 mod stored_jobs;
 mod table;
 #[cfg(test)]
@@ -79,6 +80,7 @@ pub use owned::*;
 pub use security::*;
 pub use sequences::*;
 pub use share::*;
+pub use staged::*;
 pub use stored_jobs::*;
 pub use table::*;
 pub use texts::TextTooLong;

@@ -30,7 +30,7 @@ use super::field::CommandField;
 use super::{
     AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
     AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeOwned, ChangeTopicConfigs,
-    CommitInline, CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets,
+    CommitInline, CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CommitUpload,
     CompactedPartition, CopiedPartition, CopyPoint, CreatePartitions, CreatePartitionsRefusal,
     CreateTopic, CreateTopicRefusal, DeleteGroup, DeleteOffsets, DocumentChange, DocumentRefusal,
     EndSession, EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker, InitTransactions,
@@ -38,6 +38,7 @@ use super::{
     MirrorRefusal, ObjectOutcome, OpenedList, OwnedReceipt, OwnedRefusal, PartitionTrim, PutGroup,
     RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult,
     SkippedSequences, StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
+    UnstagedBatch,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -209,8 +210,8 @@ commands! {
     /// Changes SCRAM credentials, ACLs, quotas, delegation tokens, revocations and configs of groups, in order.
     39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10, 15, 16];
 
-    /// Adds batches to their partitions, each as an inline extent, or declines all of them.
-    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12, 15, 16];
+    /// Adds batches to their partitions, each as an inline or staged extent, or declines all of them.
+    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12, 15, 16, 16];
 
     /// Replaces inline extents by those of an object, which hold the same records. The lease is that of the move, and
     /// the inputs are ignored.
@@ -338,6 +339,13 @@ commands! {
 
     /// Stores the offsets of groups and the documents of a link, together with the records that complete a point of its source.
     64 CopyPoint(command: CopyPoint) as copy_point -> CopiesAppended, levels [16];
+
+    /// Replaces staged extents of a broker by ranges of an object. Batches that are not staged any more are ignored, and an
+    /// object without any other is not committed.
+    65 CommitUpload(upload: CommitUpload) as commit_upload -> Done, levels [16];
+
+    /// Replaces staged extents by inline ones, as far as the state has room for those.
+    66 UnstageBatches(batches: Vec<UnstagedBatch>) as unstage_batches -> Done, levels [16];
 }
 
 wire_replies! {

@@ -1,6 +1,6 @@
 //! The numbers of the whole cluster.
 
-use ottla_model::{BrokerEpoch, GroupNumber, ObjectId, ProducerId, TimestampMs};
+use ottla_model::{AppliedIndex, BrokerEpoch, GroupNumber, ObjectId, ProducerId, TimestampMs};
 
 use crate::codec::{ByteReader, Result, put_varint, put_zigzag};
 use crate::feature_level::FeatureLevel;
@@ -10,7 +10,7 @@ use crate::stored_value::{StoredValue, put_value};
 ///
 /// ```text
 /// time zigzag · wall offset zigzag · next broker epoch varint · next object varint
-/// · next producer id zigzag · next group varint · feature level varint
+/// · next producer id zigzag · next group varint · feature level varint · from version 2 on: staged until varint
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counters {
@@ -29,6 +29,8 @@ pub struct Counters {
     pub next_group: GroupNumber,
     /// The highest feature level of anything that the log and the state may hold.
     pub feature_level: FeatureLevel,
+    /// The last entry that has left the state without staged extents when it had some; 0 if there was none.
+    pub staged_until: AppliedIndex,
 }
 
 impl Counters {
@@ -41,6 +43,7 @@ impl Counters {
         next_producer_id: ProducerId(0),
         next_group: GroupNumber(0),
         feature_level: FeatureLevel::NONE,
+        staged_until: AppliedIndex(0),
     };
 
     /// The timestamp of a record with log-append time (`LogAppendTime`).
@@ -55,7 +58,11 @@ impl Counters {
 }
 
 impl StoredValue for Counters {
-    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+    fn version(&self) -> u8 {
+        1 + u8::from(self.staged_until.0 > 0)
+    }
+
+    fn put_body(&self, version: u8, out: &mut Vec<u8>) {
         put_zigzag(out, self.time.0);
         put_zigzag(out, self.wall_offset_ms);
         put_varint(out, self.next_broker_epoch.0);
@@ -63,9 +70,12 @@ impl StoredValue for Counters {
         put_zigzag(out, self.next_producer_id.0);
         put_varint(out, self.next_group.0);
         put_varint(out, u64::from(self.feature_level.0));
+        if version >= 2 {
+            put_varint(out, self.staged_until.0);
+        }
     }
 
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+    fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
         Ok(Self {
             time: TimestampMs(r.zigzag("replicated time")?),
             wall_offset_ms: r.zigzag("wall offset")?,
@@ -74,6 +84,7 @@ impl StoredValue for Counters {
             next_producer_id: ProducerId(r.zigzag("next producer id")?),
             next_group: GroupNumber(r.varint("next group")?),
             feature_level: FeatureLevel(r.narrow("feature level")?),
+            staged_until: AppliedIndex(if version >= 2 { r.varint("staged until")? } else { 0 }),
         })
     }
 }

@@ -7,7 +7,9 @@ use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, TimestampMs};
 use crate::codec::{ByteReader, DecodeError, Result, put_bytes, put_varint, put_zigzag};
 use crate::command::ListedExtent;
 use crate::feature_level::{FeatureLevel, LONG_INLINE_FROM};
+use crate::staged::StagedBatch;
 use crate::stored_value::{StoredValue, put_value};
+use crate::wire_value::WireValue;
 
 /// The most bytes of an extent by value in version 1: the Java client's default `batch.size`.
 pub const EXTENT_INLINE_BYTES_MAX: usize = 16 << 10;
@@ -28,7 +30,8 @@ pub const EXTENT_INLINE_OVERHEAD_BYTES: usize = 128;
 /// `base offset zigzag · last less base varint · max timestamp zigzag · flags u8, with 0x80 for
 /// inline · of an object: object varint, position varint, length varint · inline: bytes`
 ///
-/// The flag [`ExtentFlags::INDEXED`] needs version 3.
+/// The flag [`ExtentFlags::INDEXED`] needs version 3. A staged extent needs version 4. It is like an inline one without any
+/// bytes, followed by `author · flush varint · index varint · entry varint · length varint · checksum varint`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtentEntry {
     /// Offset of its first record.
@@ -57,6 +60,8 @@ pub enum ExtentLocation {
     },
     /// By value: at least one byte, and at most [`LONG_INLINE_BYTES_MAX`].
     Inline(Arc<[u8]>),
+    /// By reference: one batch in the journals of two controllers.
+    Staged(Arc<StagedBatch>),
 }
 
 /// A controller keeps tens of millions of extents in memory. Therefore offsets and lengths within
@@ -70,6 +75,9 @@ pub(super) const EXTENT_BYTES_MIN: usize = 6;
 /// millions of extents.
 const INLINE: u8 = 0x80;
 const _: () = assert!(ExtentFlags::from_bits(INLINE).is_none(), "no flag may have this bit");
+
+/// The first version with [`ExtentLocation::Staged`].
+const STAGED_VERSION: u8 = 4;
 
 impl ExtentEntry {
     /// Offset of its last record.
@@ -87,14 +95,28 @@ impl ExtentEntry {
         match &self.location {
             ExtentLocation::Object { length, .. } => u64::from(*length),
             ExtentLocation::Inline(bytes) => bytes.len() as u64,
+            ExtentLocation::Staged(batch) => u64::from(batch.length),
         }
     }
 
-    /// The object with its bytes; `None` when it holds them by value.
+    /// Whether it holds its bytes by value.
+    pub fn is_inline(&self) -> bool {
+        matches!(self.location, ExtentLocation::Inline(_))
+    }
+
+    /// Its batch, if that is staged.
+    pub fn staged(&self) -> Option<&Arc<StagedBatch>> {
+        match &self.location {
+            ExtentLocation::Staged(batch) => Some(batch),
+            ExtentLocation::Object { .. } | ExtentLocation::Inline(_) => None,
+        }
+    }
+
+    /// The object with its bytes; `None` when it is inline or staged.
     pub fn object(&self) -> Option<ObjectId> {
         match self.location {
             ExtentLocation::Object { object, .. } => Some(object),
-            ExtentLocation::Inline(_) => None,
+            ExtentLocation::Inline(_) | ExtentLocation::Staged(_) => None,
         }
     }
 
@@ -106,7 +128,7 @@ impl ExtentEntry {
     /// The number of bytes that it holds by value.
     pub fn inline_bytes(&self) -> u64 {
         match &self.location {
-            ExtentLocation::Object { .. } => 0,
+            ExtentLocation::Object { .. } | ExtentLocation::Staged(_) => 0,
             ExtentLocation::Inline(bytes) => bytes.len() as u64,
         }
     }
@@ -135,6 +157,9 @@ impl From<&ListedExtent> for ExtentEntry {
 
 impl StoredValue for ExtentEntry {
     fn version(&self) -> u8 {
+        if self.staged().is_some() {
+            return STAGED_VERSION;
+        }
         if self.is_indexed() {
             return 3;
         }
@@ -155,6 +180,11 @@ impl StoredValue for ExtentEntry {
             ExtentLocation::Inline(bytes) => {
                 out.push(self.flags.bits() | INLINE);
                 put_bytes(out, bytes);
+            }
+            ExtentLocation::Staged(batch) => {
+                out.push(self.flags.bits() | INLINE);
+                put_bytes(out, &[]);
+                batch.put(out);
             }
         }
     }
@@ -187,6 +217,9 @@ fn read_range(r: &mut ByteReader<'_>) -> Result<ExtentLocation> {
 fn read_inline(version: u8, r: &mut ByteReader<'_>) -> Result<ExtentLocation> {
     let length_max = if version == 1 { EXTENT_INLINE_BYTES_MAX } else { LONG_INLINE_BYTES_MAX };
     let bytes = r.bytes("extent bytes")?;
+    if bytes.is_empty() && version >= STAGED_VERSION {
+        return WireValue::read(r, "staged batch").map(ExtentLocation::Staged);
+    }
     if bytes.is_empty() || bytes.len() > length_max {
         return Err(invalid("number of an extent's inline bytes", bytes.len() as u64));
     }

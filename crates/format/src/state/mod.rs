@@ -101,7 +101,7 @@ pub use transaction::{
 
 records! {
     /// The cluster's counters. A cluster without a feature level has them, too.
-    1 Counters => Counters, "the value of the counters", levels [0];
+    1 Counters => Counters, "the value of the counters", levels [0, 16];
 
     /// A topic.
     2 Topic(topic: TopicId) => TopicEntry, "the value of a topic", levels [1, 2, 9];
@@ -112,7 +112,7 @@ records! {
     /// A chunk of a partition's extents, by the base offset of the first; never negative. In the
     /// state digest: one extent.
     4 Extents(partition: PartitionId, first: Offset)
-        => Vec<ExtentEntry>, "a chunk of extents", levels [1, 15, 16];
+        => Vec<ExtentEntry>, "a chunk of extents", levels [1, 15, 16, 16];
 
     /// A producer in a partition.
     5 Producer(partition: PartitionId, producer: ProducerId)

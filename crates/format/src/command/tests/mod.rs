@@ -7,6 +7,7 @@ mod from_broker;
 mod mirrors;
 mod owned;
 mod share;
+mod staged;
 mod stored_jobs;
 mod texts;
 mod transactions;
@@ -111,6 +112,7 @@ fn samples() -> Vec<Command> {
             index: PartitionIndex(3),
         }])]),
         mirrors::point_samples(),
+        staged::samples(),
     ]
     .concat()
 }
@@ -401,6 +403,7 @@ fn samples_to_level_11() -> Vec<Command> {
         }),
         CommandBody::ChangeSecurity(sample_changes()),
         CommandBody::CommitInline(CommitInline {
+            holders: Vec::new(),
             author: author(1, 300),
             seq: ObjectSeq(200),
             follows: 0,
@@ -425,7 +428,7 @@ fn samples_to_level_11() -> Vec<Command> {
 fn inline_batch(partition: PartitionId, sequence: Option<i32>) -> InlineBatch {
     let CommitBatch { last_offset_delta, max_timestamp, producer, .. } =
         batch(partition, 0, sequence);
-    let bytes = b"a record batch"[..].into();
+    let bytes = b"a record batch".to_vec().into();
     InlineBatch { partition, last_offset_delta, max_timestamp, producer, bytes, transaction: None }
 }
 

@@ -58,6 +58,7 @@ pub(super) fn samples() -> Vec<Command> {
             objects,
         }),
         CommandBody::CommitInline(CommitInline {
+            holders: Vec::new(),
             author: author(1, 5),
             seq: ObjectSeq(200),
             follows: 0,
@@ -93,6 +94,7 @@ pub(super) fn alias_samples() -> Vec<Command> {
             objects: vec![object],
         }),
         CommandBody::CommitInline(CommitInline {
+            holders: Vec::new(),
             author,
             seq: ObjectSeq(200),
             follows: 0,

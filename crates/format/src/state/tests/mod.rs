@@ -2,6 +2,7 @@
 
 mod encoding;
 mod share;
+mod staged;
 
 use std::sync::Arc;
 
@@ -173,6 +174,7 @@ fn samples() -> Vec<StateRecord> {
             next_producer_id: ProducerId(2_000),
             next_group: GroupNumber(9),
             feature_level: FeatureLevel(1),
+            ..Counters::START
         }),
         StateRecord::Topic(
             TopicId(0xa),
@@ -354,6 +356,7 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(share::samples());
     samples.extend(share::window_samples());
     samples.extend(index_samples());
+    samples.extend(staged::samples());
     let marks = [(7, 1_700_000_000_000), (300, 1_700_000_060_000)]
         .map(|(end, at)| ArrivalMark { end: Offset(end), at: TimestampMs(at) });
     samples.push(StateRecord::Arrivals(partition, ArrivalsEntry { marks: marks.into() }));
