@@ -61,7 +61,8 @@ impl State {
             let has_room = entries < LOCATED_EXTENTS_MAX && inline_bytes < LOCATED_INLINE_BYTES_MAX;
             let page = self.extent_page(find, if has_room { extents_max } else { 0 });
             entries += page.extents.len() + page.aborted.len();
-            inline_bytes += page.extents.iter().map(|extent| extent.inline_bytes()).sum::<usize>();
+            let by_value = page.extents.iter().filter(|extent| extent.object().is_none());
+            inline_bytes += by_value.map(|extent| extent.length() as usize).sum::<usize>();
             located.filled += usize::from(has_room);
             located.pages.push(page);
         }
@@ -79,7 +80,8 @@ impl State {
         for extent in partition.extents().from_offset(find.from).take(extents_max) {
             found.extend(lookup.view_extent(extent));
             bytes = bytes.saturating_add(extent.length());
-            inline += extent.inline_bytes();
+            // A staged extent gets its bytes before the page is sent.
+            inline += if extent.object().is_none() { extent.length() } else { 0 };
             if bytes >= find.max_bytes || inline >= EXTENT_PAGE_INLINE_BYTES_MAX {
                 break;
             }

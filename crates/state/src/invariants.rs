@@ -286,7 +286,7 @@ fn extents(state: &State) -> Result<(), Violation> {
             return violated("extents", format!("{id}: {what}"));
         }
         let fits = |extent: &&ExtentEntry| match &extent.location {
-            ExtentLocation::Object { .. } => true,
+            ExtentLocation::Object { .. } | ExtentLocation::Staged(_) => true,
             ExtentLocation::Inline(bytes) => {
                 (1..=inline_length_max(state.feature_level())).contains(&bytes.len())
             }
@@ -299,14 +299,22 @@ fn extents(state: &State) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The index of inline extents has exactly their places.
+/// The indexes of inline and of staged extents have exactly their places.
 pub fn inline_index(state: &State) -> Result<(), Violation> {
     let places = state.topics.partitions().flat_map(|(id, partition)| {
-        let inline = partition.extents.iter().filter(|extent| extent.object().is_none());
+        let inline = partition.extents.iter().filter(|extent| extent.is_inline());
         inline.map(move |extent| (id, extent.base_offset))
     });
     if !places.eq(state.tracker.inline.after(None)) {
         return violated("the index of inline extents", "it has other places".to_owned());
+    }
+    let staged = state.topics.partitions().flat_map(|(id, partition)| {
+        let staged = partition.extents.iter().filter(|extent| extent.staged().is_some());
+        staged.map(move |extent| (id, extent.base_offset))
+    });
+    let indexed = state.staged_extents().map(|extent| (extent.partition, extent.base_offset));
+    if !staged.eq(indexed.collect::<BTreeSet<_>>()) {
+        return violated("the index of staged extents", "it has other places".to_owned());
     }
     Ok(())
 }

@@ -77,6 +77,7 @@ pub mod retention;
 pub mod semantics;
 mod share;
 pub mod size;
+mod staged;
 mod storage;
 mod stored_bytes;
 mod survey;
@@ -91,6 +92,8 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{AppliedIndex, ClusterId, TimestampMs};
 
 use change_tracker::DirtyKeys;
+pub use change_tracker::StagedExtent;
+pub use commands::staged::LaterCommand;
 pub use tables::State;
 use tables::leases::Leases;
 use tables::objects::Objects;

@@ -72,6 +72,10 @@ impl State {
             | Query::PurgeProgress(_)
             | Query::Condemned { .. }
             | Query::ReportMissing(_)
+            | Query::HolderStatus(_)
+            | Query::JournalBatches(_)
+            | Query::AwaitUploadCall(..)
+            | Query::SettleStaged
             | Query::TakeMissingObjects => return None,
             Query::Applied => QueryResult::Applied(self.applied()),
             Query::PartitionBounds(id) => QueryResult::PartitionBounds(self.bounds(*id)),
@@ -377,6 +381,11 @@ impl State {
     /// The epoch that the next registration gets. No object of this state has it.
     pub fn next_broker_epoch(&self) -> BrokerEpoch {
         self.tracker.counters.next_broker_epoch
+    }
+
+    /// The number of the next committed object.
+    pub fn next_object(&self) -> ottla_model::ObjectId {
+        self.tracker.counters.next_object
     }
 
     /// Whether producers may have been last used at `until` or earlier. Checked before a command

@@ -57,7 +57,10 @@ pub const COMMIT_TIMES_FROM: FeatureLevel = FeatureLevel(6);
 /// The most bytes of all inline extents, each with its overhead. Beyond it flushes are declined.
 pub const INLINE_BYTES_MAX: u64 = 64 << 20;
 
-/// From [`LONG_INLINE_FROM`] on, this and [`MARKERS_INLINE_BYTES_MAX`] are higher by so many bytes.
+/// The most staged extents, which take 50 MB. Beyond it flushes are declined.
+pub const STAGED_EXTENTS_MAX: usize = 1 << 18;
+
+/// From [`LONG_INLINE_FROM`] on, [`INLINE_BYTES_MAX`] and [`MARKERS_INLINE_BYTES_MAX`] are higher by so many bytes.
 pub const INLINE_BYTES_ADDED: u64 = 48 << 20;
 
 /// The part of [`INLINE_BYTES_ADDED`] that a feature level has.

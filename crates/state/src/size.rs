@@ -62,6 +62,8 @@ pub struct ListSizes {
     pub assigned_replicas: u64,
     /// The bytes of the lists that the state has for index objects.
     pub index_bytes: u64,
+    /// The list of the extents whose batches are in the journals.
+    pub staged_extents: u64,
 }
 
 /// The number of entries of each kind in a state.
@@ -100,6 +102,9 @@ pub struct StateSize {
     pub deliveries: [u64; 2],
 }
 
+/// The memory of a staged extent besides its entry: its reference, and its place in the index.
+const STAGED_EXTENT_BYTES: u64 = 160;
+
 impl StateSize {
     /// The approximate memory of the entries in bytes, without entries that only copies keep alive.
     pub fn bytes(&self) -> u64 {
@@ -114,6 +119,7 @@ impl StateSize {
             + self.lists.index_bytes
             + self.security.iter().sum::<u64>() * SECURITY_ENTRY_BYTES
             + self.inline_bytes
+            + self.lists.staged_extents * STAGED_EXTENT_BYTES
             + self.text_bytes
             + self.transactions.bytes
             + self.transactions.aborted_ranges * ABORTED_RANGE_BYTES
@@ -146,6 +152,7 @@ impl State {
             lists: ListSizes {
                 assigned_replicas: self.topics.assigned_replicas() as u64,
                 index_bytes: self.objects.index_objects().memory_bytes(),
+                staged_extents: self.tracker.staged.count() as u64,
             },
             security: self.security.counts(),
             inline_extents: self.tracker.inline.count(),
@@ -184,6 +191,7 @@ impl State {
                     .map(|t| t.info().assigned_replicas() as u64)
                     .sum(),
                 index_bytes: indexes.map(|(_, entry)| entry.memory_bytes()).sum(),
+                staged_extents: self.tracker.staged.count() as u64,
             },
             // The invariant `security_index` recounts these.
             security: self.security.counts(),

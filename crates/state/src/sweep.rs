@@ -7,7 +7,8 @@
 //! **Orphans** are found by a listing of the bucket and classified here, by name. *Committed* means
 //! committed under exactly this name, the attempt included. An uncommitted WAL object can still be
 //! committed only while its sequence is undecided and its broker epoch is not fenced. Both ends are
-//! final, and so is the classification.
+//! final, and so is the classification. An upload of staged batches has no place in that sequence. It can be committed
+//! only while one of its flushes has a staged extent.
 //!
 //! An uncommitted merged object can still be committed only under the lease whose nonce it has, and
 //! only while its number is undecided. The nonce tells a lease of this state from one of a lost future,
@@ -22,6 +23,7 @@
 //! its processes in [`DepartedBrokers`](crate::tables::departures::DepartedBrokers), under the same rules.
 
 use ottla_control_api::{BucketHour, CondemnedObject, CondemnedPage, ObjectStanding, SweepMark};
+use ottla_format::staged::last_flush_in;
 use ottla_format::state::LeaseEntry;
 use ottla_model::{
     BrokerAuthor, JobId, JobOutput, LeaseNonce, ObjectName, ObjectOrigin, ObjectSeq, ProcessNonce,
@@ -79,6 +81,9 @@ impl State {
         let forgotten = self.departures.forgotten().and_then(|entry| entry.processes.last());
         let forgotten = forgotten.map_or(0, |process| process.nonce.0);
         let outputs = self.leases.iter().map(of_lease).fold(forgotten, u64::wrapping_add);
+        // An upload can become an orphan when staged extents end.
+        let staged = self.oldest_staged().unwrap_or(self.tracker.counters.staged_until);
+        let outputs = outputs.wrapping_add(staged.0);
         SweepMark {
             epochs: self.tracker.counters.next_broker_epoch.0,
             fenced: entries().filter(|entry| entry.status.is_fenced()).count() as u64,
@@ -101,7 +106,14 @@ impl State {
     fn standing_of_uncommitted(&self, name: &ObjectName) -> ObjectStanding {
         match name.origin {
             ObjectOrigin::Wal { author, nonce, seq } => {
-                self.standing_of_uncommitted_wal(author, nonce, seq)
+                let standing = self.standing_of_uncommitted_wal(author, nonce, seq);
+                let is_useless = |last_flush| !self.awaits_upload(author, last_flush);
+                if standing == ObjectStanding::Undecided
+                    && last_flush_in(name).is_some_and(is_useless)
+                {
+                    return ObjectStanding::Orphan;
+                }
+                standing
             }
             ObjectOrigin::Merged { job, nonce, output } => {
                 self.standing_of_uncommitted_merged(job, nonce, output)

@@ -98,6 +98,7 @@ pub(super) fn view_extent(
             length: *length,
         }),
         ExtentLocation::Inline(bytes) => ExtentBytes::Inline(Bytes::from_owner(Arc::clone(bytes))),
+        ExtentLocation::Staged(batch) => ExtentBytes::Staged(Arc::clone(batch)),
     };
     Some(Extent {
         base_offset: extent.base_offset,

@@ -28,8 +28,8 @@ impl InlineIndex {
     }
 
     /// Removes those of a partition's former extents that were inline.
-    pub(crate) fn remove(&mut self, partition: PartitionId, extents: &[ExtentEntry]) {
-        for extent in extents.iter().filter(|extent| extent.object().is_none()) {
+    pub(super) fn remove(&mut self, partition: PartitionId, extents: &[ExtentEntry]) {
+        for extent in extents.iter().filter(|extent| extent.is_inline()) {
             self.0.remove(&(partition, extent.base_offset));
         }
     }

@@ -7,9 +7,11 @@
 pub(crate) mod digest;
 mod dirty_keys;
 mod inline_index;
+mod staged_index;
 
 pub use dirty_keys::DirtyKeys;
 pub(crate) use dirty_keys::{CheckpointPeriod, DirtyTracker};
+pub use staged_index::StagedExtent;
 
 use ottla_format::state::{
     Counters, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, StateKey, StoredValue, put_value,
@@ -19,6 +21,7 @@ use ottla_model::{PartitionId, TimestampMs};
 use super::assertions::assert_invariant;
 use digest::StateDigest;
 use inline_index::InlineIndex;
+use staged_index::StagedIndex;
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -29,6 +32,7 @@ pub(crate) struct ChangeTracker {
     pub(crate) dirty: DirtyTracker,
     pub(crate) counts: EntryCounts,
     pub(crate) inline: InlineIndex,
+    pub(crate) staged: StagedIndex,
 }
 
 /// Numbers of entries that no table knows by itself.
@@ -52,7 +56,7 @@ impl ChangeTracker {
         let mut digest = StateDigest::default();
         digest.add(&StateKey::Counters, |out| counters.put(out));
         let (dirty, counts, inline) = Default::default();
-        Self { counters, digest, dirty, counts, inline }
+        Self { counters, digest, dirty, counts, inline, staged: StagedIndex::default() }
     }
 
     /// Records that a key has this value. A changed value is removed first.
@@ -81,15 +85,29 @@ impl ChangeTracker {
         let hash = self.digest.add(&key, |out| extent.put(out));
         self.counts.extents += 1;
         self.counts.inline_bytes += extent.inline_bytes();
-        if extent.object().is_none() {
+        if extent.is_inline() {
             self.inline.add((id, extent.base_offset), hash);
         }
+        self.staged.add(id, extent);
         hash
+    }
+
+    /// Records an inline extent that a splice is about to put in the place of a staged one.
+    pub(crate) fn extent_unstaged(&mut self, id: PartitionId, extent: &ExtentEntry) {
+        let key = StateKey::Extents(id, extent.base_offset);
+        self.inline.add((id, extent.base_offset), self.digest.hash(&key, |out| extent.put(out)));
+        self.counts.inline_bytes += extent.inline_bytes();
+    }
+
+    /// Removes former extents of a partition from the indexes of inline and staged ones.
+    pub(crate) fn extents_removed(&mut self, id: PartitionId, extents: &[ExtentEntry]) {
+        self.inline.remove(id, extents);
+        self.staged.remove(extents);
     }
 
     /// The hash of an extent in the state digest. An inline one is part of the state.
     pub(crate) fn extent_hash(&mut self, id: PartitionId, extent: &ExtentEntry) -> u128 {
-        if extent.object().is_none() {
+        if extent.is_inline() {
             let known = self.inline.hash((id, extent.base_offset));
             return known.expect("the index has every inline extent");
         }

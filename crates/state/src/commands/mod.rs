@@ -8,6 +8,7 @@
 //! | `brokers` | register, fence, drain, undrain and forget a broker |
 //! | `objects` | commit, abandon and forget objects |
 //! | `inline` | commit or decline an inline flush |
+//! | `staged` | replace staged extents by those of an upload, or by inline ones |
 //! | `topics` | create, grow, configure, assign and delete topics; raise their leader epoch |
 //! | `producers` | allocate producer ids, skip refused sequences, expire producers |
 //! | `groups` | take a group, commit its offsets, store its metadata; delete and expire groups |
@@ -41,6 +42,7 @@ pub(super) mod partitions;
 mod producers;
 mod security;
 mod share;
+pub(super) mod staged;
 mod stray_names;
 mod topics;
 mod transactions;
@@ -75,6 +77,7 @@ impl State {
         self.assert_in_order(index);
         self.applied = index;
         let counters_before = self.tracker.counters;
+        let had_staged = self.tracker.staged.count() > 0;
         self.tracker.advance_time(command.time);
         let mut changes = ViewChanges::default();
         let earlier = self.tables_for_events(&command.body);
@@ -84,6 +87,9 @@ impl State {
         };
         if let Some(earlier) = earlier {
             self.record_events(&earlier, &command.body, &mut changes);
+        }
+        if had_staged && self.tracker.staged.count() == 0 {
+            self.tracker.counters.staged_until = index;
         }
         self.tracker.record_counters(counters_before);
         self.tracker.dirty.enforce_bound();

@@ -26,7 +26,9 @@ use ottla_format::state::{ArrivalMark, ExtentEntry, ExtentLocation, ObjectEntry,
 use ottla_model::{JobId, ObjectId, ObjectName, ObjectOrigin, Offset, PartitionId};
 
 use crate::State;
+use crate::change_tracker::ChangeTracker;
 use crate::tables::objects::dead_since;
+use crate::tables::partition::Partition;
 use crate::tables::released_extents::ReleasedExtents;
 use crate::view_changes::ViewChanges;
 
@@ -156,21 +158,9 @@ impl State {
             let Some(partition) = topics.partition_mut(id) else { continue };
             let merged: Vec<ExtentEntry> =
                 same.iter().map(|extent| entry(extent, number)).collect();
-            let mut rest = &merged[..];
-            for (run, tries) in same.chunk_by(MergedExtent::is_followed_by).zip(0..) {
-                // The first run may begin at the log start.
-                let may_be_whole = job == JobId::MOVE && tries < 2;
-                if may_be_whole && partition.replace_inline(id, rest, &mut released, tracker) {
-                    refer(&mut object, rest);
-                    break;
-                }
-                let run = rest.split_off(..run.len()).unwrap_or_default();
-                let placed = partition.replace_by_merged(id, run, is_input, &mut released, tracker);
-                refer(&mut object, placed);
-                if placed.first().is_some_and(|first| first.base_offset < partition.log_start) {
-                    object.dead_since = dead_since(true, tracker);
-                }
-            }
+            let is_move = job == JobId::MOVE;
+            let placed = ReplacingExtents { partition: id, extents: &merged, is_move };
+            placed.put_into(partition, &mut object, is_input, &mut released, tracker);
         }
         if (object.references as usize) < commit.extents.len() {
             object.dead_since = dead_since(true, tracker);
@@ -182,6 +172,43 @@ impl State {
         objects.insert(number, object, tracker);
         objects.release(&released, tracker);
         Ok(MergeOutcome::Committed { extents })
+    }
+}
+
+/// The extents of a new object in one partition, ascending.
+pub(super) struct ReplacingExtents<'a> {
+    pub partition: PartitionId,
+    pub extents: &'a [ExtentEntry],
+    /// They replace extents that are in no object.
+    pub is_move: bool,
+}
+
+impl ReplacingExtents<'_> {
+    /// Replaces the inputs that they cover, and counts those that are placed in their `object`.
+    pub(super) fn put_into(
+        &self,
+        partition: &mut Partition,
+        object: &mut ObjectEntry,
+        is_input: impl Fn(&ExtentEntry) -> bool + Copy,
+        released: &mut ReleasedExtents,
+        tracker: &mut ChangeTracker,
+    ) {
+        let id = self.partition;
+        let mut rest = self.extents;
+        let runs = self.extents.chunk_by(|a, b| a.last_offset().plus(1) == b.base_offset);
+        for (run, tries) in runs.zip(0..) {
+            // The first run may begin at the log start.
+            let may_be_whole = self.is_move && tries < 2;
+            if may_be_whole && partition.replace_inline(id, rest, released, tracker) {
+                return refer(object, rest);
+            }
+            rest = &rest[run.len()..];
+            let placed = partition.replace_by_merged(id, run, is_input, released, tracker);
+            refer(object, placed);
+            if placed.first().is_some_and(|first| first.base_offset < partition.log_start) {
+                object.dead_since = dead_since(true, tracker);
+            }
+        }
     }
 }
 

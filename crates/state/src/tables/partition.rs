@@ -160,11 +160,11 @@ impl Partition {
         self.record_entry(id, before, tracker);
     }
 
-    /// Stores a valid batch as an inline extent of its own.
+    /// Stores a valid batch as an inline or staged extent of its own.
     pub(crate) fn append_inline(
         &mut self,
         terms: AppendTerms,
-        batch: &InlineBatch,
+        (batch, location): (&InlineBatch, ExtentLocation),
         admit: &mut impl Admit,
         tracker: &mut ChangeTracker,
     ) -> BatchOutcome {
@@ -172,7 +172,6 @@ impl Partition {
         self.mark_changed(id, tracker);
         let outcome = self.assign_offsets(terms, &summary, admit, tracker);
         if let BatchOutcome::Appended { base_offset, append_time, .. } = outcome {
-            let location = ExtentLocation::Inline(Arc::clone(&batch.bytes));
             let extent = new_extent(&summary, (base_offset, append_time), location);
             self.push_extent(id, Some(extent), tracker);
         }
@@ -346,7 +345,7 @@ impl Partition {
         for chunk in &spliced.changed_chunks {
             tracker.dirty.mark_once(StateKey::Extents(id, *chunk));
         }
-        tracker.inline.remove(id, &spliced.removed);
+        tracker.extents_removed(id, &spliced.removed);
         tracker.digest.remove_hashes(hashes);
         tracker.digest.add_hashes(self.extents.digest());
         let counts = &mut tracker.counts;

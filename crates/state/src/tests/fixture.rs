@@ -264,7 +264,7 @@ impl Fixture {
     pub(super) fn flush(&self, batches: Vec<InlineBatch>) -> CommitInline {
         let last = self.state.brokers.get(self.author.broker).unwrap().inline_flush.as_ref();
         let seq = last.map_or(ObjectSeq(0), |last| last.seq.next());
-        CommitInline { author: self.author, seq, follows: 0, batches }
+        CommitInline { author: self.author, seq, follows: 0, batches, holders: Vec::new() }
     }
 
     /// The command that commits the next merged object.

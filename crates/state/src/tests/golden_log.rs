@@ -141,6 +141,7 @@ fn the_golden_log_reaches_the_recorded_digests() {
     write("log_v16_arrivals.bin", super::holds::arrivals_log);
     write("log_v16_failback.bin", super::mirrors::failback_log);
     write("log_v16_points.bin", super::mirrors::points_log);
+    write("log_v16_staged.bin", super::staged::staging_log);
     write("log_v12_transactions.bin", super::transactions::random_log);
     let mut kinds = BTreeSet::new();
     for file in fs::read_dir(folder()).unwrap() {

@@ -325,8 +325,9 @@ fn records_hold_bytes_by_value_and_the_digest_covers_each() {
         fixture.state.digest()
     };
     let mut changed = batches(3, 61, 9);
-    changed.bytes =
-        changed.bytes.iter().enumerate().map(|(at, b)| b ^ u8::from(at == 60)).collect();
+    let mut bytes = changed.bytes.carried().unwrap().to_vec();
+    bytes[60] ^= 1;
+    changed.bytes = bytes.into();
     assert_ne!(digest_with(batches(3, 61, 9)), digest_with(changed));
 }
 

@@ -36,6 +36,7 @@ mod rewrite;
 mod security;
 mod sequences;
 mod share;
+mod staged;
 mod stored_bytes;
 mod survey;
 mod sweep;

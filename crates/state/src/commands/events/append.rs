@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_control_api::ClusterTopic;
 use ottla_control_api::view::{Change, TopicInfo};
-use ottla_format::command::InlineBatch;
+use ottla_format::command::{BatchBytes, InlineBatch};
 use ottla_format::event::{ClusterEvent, EventBatch, EventData, EventPlace};
 use ottla_format::state::ExtentLocation;
 use ottla_model::{ClusterId, NamespaceName, PartitionId, PartitionIndex, TopicId, TopicName};
@@ -83,7 +83,7 @@ impl State {
         let last = self.topics.partition(id).and_then(|partition| partition.extents.last());
         last.is_some_and(|extent| match &extent.location {
             ExtentLocation::Inline(batch) => skipped().has_data_at_end_of(batch),
-            ExtentLocation::Object { .. } => false,
+            ExtentLocation::Object { .. } | ExtentLocation::Staged(_) => false,
         })
     }
 
@@ -102,18 +102,20 @@ impl State {
         let offset = partition.next_offset;
         let EventBatch { bytes, count } =
             EventBatch::new(events, &EventPlace { cluster, losses, offset, time });
+        let bytes: Arc<[u8]> = bytes.into();
         let batch = InlineBatch {
             partition: id,
             last_offset_delta: count as i32 - 1,
             max_timestamp: time,
             producer: None,
             transaction: None,
-            bytes: bytes.into(),
+            bytes: BatchBytes::Carried(Arc::clone(&bytes)),
         };
         let new_producers = producer_ids.new_producers(tracker.counters.next_producer_id);
         let terms = AppendTerms { partition: id, has_log_append_time: false, new_producers };
+        let stored = (&batch, ExtentLocation::Inline(bytes));
         let outcome =
-            partition.append_inline(terms, &batch, &mut transactions.admission(), tracker);
+            partition.append_inline(terms, stored, &mut transactions.admission(), tracker);
         let is_appended = partition.next_offset == offset.plus(count as i64);
         assert_invariant("The append of events", is_appended, || format!("{id}: {outcome:?}"));
         let added = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));

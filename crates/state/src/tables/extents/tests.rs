@@ -25,6 +25,7 @@ fn hash(extent: &ExtentEntry) -> u128 {
     let number = match &extent.location {
         ExtentLocation::Object { object, .. } => object.0,
         ExtentLocation::Inline(bytes) => u64::from_le_bytes(bytes[..].try_into().unwrap()),
+        ExtentLocation::Staged(batch) => batch.checksum.into(),
     };
     u128::from(number) << 64 | u128::from(extent.base_offset.0 as u64)
 }

@@ -309,7 +309,7 @@ impl Topics {
             tracker.digest.remove_hashes(partition.extents.digest());
             for chunk in partition.extents.chunks() {
                 released.add(chunk.extents());
-                tracker.inline.remove(id, chunk.extents());
+                tracker.extents_removed(id, chunk.extents());
             }
             tracker.counts.extents -= partition.extents.len() as u64;
             partition.ranges.deleted(id, tracker);

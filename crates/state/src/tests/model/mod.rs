@@ -3,6 +3,7 @@
 mod brokers;
 mod groups;
 mod inline;
+mod leases;
 mod partitions;
 mod security;
 mod topics;
@@ -256,6 +257,8 @@ impl Model {
             | CommandBody::CommitIndex(_)
             | CommandBody::OpenIndex(_)
             | CommandBody::MarkArrivals(_)
+            | CommandBody::CommitUpload(_)
+            | CommandBody::UnstageBatches(_)
             | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
             }
@@ -307,29 +310,6 @@ impl Model {
                 CommandReply::ObjectsForgotten(Ok(()))
             }
         }
-    }
-
-    fn holds_lease(&mut self, job: JobId, lease: LeaseEpoch) -> bool {
-        let Some(held) = self.leases.get(&job).copied() else { return false };
-        held.epoch == lease && self.unfenced(held.holder).is_some()
-    }
-
-    fn lease(&mut self, acquire: &AcquireLease) -> Result<LeaseEpoch, LeaseRefusal> {
-        self.unfenced(acquire.author).ok_or(LeaseRefusal::Fenced)?;
-        let AcquireLease { author: holder, job, nonce } = *acquire;
-        if let Some(held) = self.leases.get(&job).copied()
-            && self.unfenced(held.holder).is_some()
-        {
-            if held.holder != holder {
-                return Err(LeaseRefusal::Held(held.holder));
-            }
-            if held.nonce == nonce {
-                return Ok(held.epoch);
-            }
-        }
-        let epoch = LeaseEpoch(self.applied);
-        self.leases.insert(job, Lease { epoch, holder, nonce, next: 0 });
-        Ok(epoch)
     }
 
     fn delete(&mut self, id: TopicId) -> bool {

@@ -311,6 +311,7 @@ impl Comparison {
                     ..inline_batch(b.partition, b.last_offset_delta + 1, 70, 5_000)
                 };
                 CommandBody::CommitInline(CommitInline {
+                    holders: Vec::new(),
                     author: self.author(*broker, *stale),
                     seq: ObjectSeq(last.map_or(0, |last| last + 1).saturating_add_signed(*skew)),
                     follows: *follows,
