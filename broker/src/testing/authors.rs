@@ -9,7 +9,7 @@ use ottla_format::command::{CommandBody, CommandKind as Kind};
 use ottla_format::feature_level::ENVELOPES_FROM;
 
 /// The kinds that name their broker, or register it.
-const WITH_AUTHOR: [Kind; 19] = [
+const WITH_AUTHOR: [Kind; 20] = [
     Kind::FromBroker,
     Kind::RegisterBroker,
     Kind::FenceBroker,
@@ -20,6 +20,7 @@ const WITH_AUTHOR: [Kind; 19] = [
     Kind::CommitObjects,
     Kind::AbandonObject,
     Kind::CommitInline,
+    Kind::CommitUpload,
     Kind::AllocateProducerIds,
     Kind::SkipSequences,
     Kind::TakeGroup,

@@ -26,8 +26,10 @@ impl InlineConfigs {
     pub const BROKER_RATE: &str = "ottla.inline.broker.bytes.per.second";
     /// The name of the cluster's rate.
     pub const CLUSTER_RATE: &str = "ottla.inline.cluster.bytes.per.second";
-    /// The highest rate. Above it, the state fills between two moves.
-    pub const RATE_MAX: u64 = 64 << 20;
+    /// The highest rate. Each journal takes two thirds of it.
+    pub const RATE_MAX: u64 = 1 << 30;
+    /// The highest rate of bytes that are not staged. Above it, the state fills between two moves.
+    pub const CARRIED_RATE_MAX: u64 = 64 << 20;
     /// The highest rate that a new cluster gets, for each broker and for all. The move and the archive keep up with it on a
     /// remote store.
     pub const NEW_RATE_MAX: u64 = 40 << 20;
@@ -55,7 +57,7 @@ impl InlineConfigs {
 
     /// The bytes per second that each of so many brokers has without asking the leader; 0 while the route is off.
     pub fn rate_among(&self, brokers: usize) -> u64 {
-        let share = self.cluster_rate / brokers.max(1) as u64;
+        let share = self.cluster_rate.min(Self::CARRIED_RATE_MAX) / brokers.max(1) as u64;
         if self.is_enabled { share.min(self.broker_rate) } else { 0 }
     }
 }
@@ -129,6 +131,9 @@ pub trait MoveControl: JobLeases {
     /// Waits until the archive has every command so far, or is late. A restore counts the records of a move as missing
     /// when the archive lacks them.
     async fn await_archive(&self) -> Result<(), CallError>;
+
+    /// Waits until all records that are staged now are in objects, or inline.
+    async fn settle_staged(&self) -> Result<(), CallError>;
 }
 
 #[async_trait]
@@ -160,6 +165,14 @@ impl<C: ControlPlane> MoveControl for C {
     async fn await_archive(&self) -> Result<(), CallError> {
         match self.query(Query::AwaitArchive).await {
             // A leader of an earlier version lacks the query. The state would fill if moves waited for its upgrade.
+            Ok(_) | Err(CallError::Internal(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn settle_staged(&self) -> Result<(), CallError> {
+        match self.query(Query::SettleStaged).await {
+            // A leader of an earlier version lacks the query, and has no staged records.
             Ok(_) | Err(CallError::Internal(_)) => Ok(()),
             Err(error) => Err(error),
         }

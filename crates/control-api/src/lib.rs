@@ -67,6 +67,7 @@ pub mod security;
 mod session_status;
 mod sessions;
 mod share;
+mod staging;
 mod storage;
 mod storage_charges;
 pub mod stray_names;
@@ -125,6 +126,10 @@ pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registrati
 pub use share::{
     ChangedDeliveries, DueLetters, SHARE_PAGE, ShareConfigs, ShareControl, ShareCursors,
     ShareNumber, ShareProgress,
+};
+pub use staging::{
+    FlushStager, HeldBatch, HeldBatches, HolderStatus, JournalPage, JournalReceipt,
+    STAGING_RATE_MIN, STAGING_VOTERS, StagedFlush,
 };
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
 pub use storage_charges::{

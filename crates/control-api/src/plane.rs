@@ -1,5 +1,7 @@
 //! The transport: all that a client of the control plane needs, in this process or over a network.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use ottla_format::command::{CommandBody, CommandReply};
@@ -10,9 +12,10 @@ use ottla_model::{AppliedIndex, BrokerId, FeatureLevel};
 
 use crate::watch::{Watch, WatchStart};
 use crate::{
-    BrokerSessions, CallError, EarlyReplyStream, ExtentQueries, GroupStore, Inspection, JobLeases,
-    MergeControl, MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query,
-    QueryResult, ShareControl, Surveys, SweepControl, TopicCommands, TransactionControl,
+    BrokerSessions, CallError, EarlyReplyStream, ExtentQueries, FlushStager, GroupStore,
+    HeldBatches, Inspection, JobLeases, JournalReceipt, MergeControl, MoveControl, ObjectCommits,
+    OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult, ShareControl, Surveys,
+    SweepControl, TopicCommands, TransactionControl,
 };
 
 /// The reply of a call in flight; its message was already handed over.
@@ -71,6 +74,16 @@ pub trait ControlPlane:
     /// The [early replies](crate::EarlyReply) to a broker from now on. Only a controller has any.
     fn early_replies(&self, _broker: BrokerId) -> Option<EarlyReplyStream> {
         None
+    }
+
+    /// A broker's way to the journals, if the controllers can have any. A wrapper passes it on.
+    fn stager(&self) -> Option<Arc<dyn FlushStager>> {
+        None
+    }
+
+    /// Writes batches to the journal. They are handed over before this returns. Only a controller has a journal.
+    fn hold(&self, _batches: HeldBatches) -> CallFuture<JournalReceipt> {
+        Box::pin(std::future::ready(Err(CallError::Internal("there is no journal".to_owned()))))
     }
 }
 

@@ -10,22 +10,24 @@ use std::sync::Arc;
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
 use ottla_format::cut::OffsetsAtOnce;
 use ottla_format::point::{ClusterPoint, PointQuery};
+use ottla_format::staged::StagedBatch;
 use ottla_format::wire_value::{TypedRequest, wire_messages, wire_replies};
 use ottla_model::{
     AppliedIndex, BrokerAuthor, BrokerId, FeatureLevel, GroupId, JobId, ObjectId, ObjectName,
-    Offset, PartitionId, ProducerId, TopicId, TransactionalId,
+    ObjectSeq, Offset, PartitionId, ProducerId, TopicId, TransactionalId,
 };
 
 use crate::namespace_limits::{MetadataReport, NamespaceGrants, NamespaceReport, NamespaceUsage};
 use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
     DocumentRead, DueLetters, ExtentPage, ExtentPages, FindExtents, GroupState, GroupSummary,
-    HeldLease, InlinePage, JobHostReport, JobHosts, JobStatus, JobSummary, KnownObject,
-    LocateExtents, MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep,
-    MirrorPosition, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange,
-    PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress,
-    QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup, SurveyedObjects,
-    SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
+    HeldLease, HolderStatus, InlinePage, JobHostReport, JobHosts, JobStatus, JobSummary,
+    JournalPage, KnownObject, LocateExtents, MergeAssignment, MergeCursors, MergeOverview,
+    MergePlan, MergeStep, MirrorPosition, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
+    OldOffsets, OpenRange, PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus,
+    PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
+    SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription,
+    TransactionSummary,
 };
 
 crate::query_rows::declare_queries! {
@@ -336,6 +338,14 @@ crate::query_rows::declare_queries! {
 
     /// A page of the present point.
     77 Point(query: PointQuery) as point -> Point;
+    /// The asked controller, whether it leads or not, as a holder for a broker.
+    78 HolderStatus(broker: BrokerId) as holder_status -> HolderStatus;
+    /// Batches from the journal of the asked controller.
+    79 JournalBatches(batches: Vec<StagedBatch>) as journal_batches -> JournalPage;
+    /// [`ObjectCommits::await_upload_call`](crate::ObjectCommits::await_upload_call).
+    80 AwaitUploadCall(author: BrokerAuthor, first: ObjectSeq) as await_upload_call -> UploadCall;
+    /// Waits until no extent that is staged now is staged any more.
+    81 SettleStaged as settle_staged -> Applied;
 }
 
 wire_replies! {
@@ -468,4 +478,10 @@ wire_replies! {
     60 JobHosts(hosts: JobHosts);
     /// To [`Query::Point`]; `None`: it is too large.
     77 Point(page: Option<ClusterPoint>);
+    /// To [`Query::HolderStatus`].
+    78 HolderStatus(status: HolderStatus);
+    /// To [`Query::JournalBatches`].
+    79 JournalPage(page: JournalPage);
+    /// To [`Query::AwaitUploadCall`].
+    80 UploadCall(last_flush: Option<ObjectSeq>);
 }

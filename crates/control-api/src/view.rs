@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_format::command::{DeliveryCursor, ReplicaAssignment, SecurityChange, SecurityEntry};
+pub use ottla_format::staged::FlushPlace;
+use ottla_format::staged::StagedBatch;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{
-    AbortedRange, AppliedIndex, BrokerAuthor, BrokerId, BytePosition, ExtentFlags, GroupId,
-    LeaderEpoch, ObjectId, ObjectName, ObjectSeq, Offset, PartitionId, TimestampMs, TopicId,
-    TopicName,
+    AbortedRange, AppliedIndex, BrokerId, BytePosition, ExtentFlags, GroupId, LeaderEpoch,
+    ObjectId, ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName,
 };
 
 use crate::topic_configs::TopicSettings;
@@ -45,20 +46,9 @@ pub enum ExtentBytes {
     Inline(Bytes),
     /// By value, in the change of its own commit. A watch leaves the bytes out for their writer (`remote::sent_batches`).
     Flushed(FlushPlace, Bytes),
+    /// In the journals. A controller replaces the reference by the bytes, so no broker gets it.
+    Staged(Arc<StagedBatch>),
 }
-
-/// The place of a batch among all inline flushes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FlushPlace {
-    /// The writer of its flush.
-    pub author: BrokerAuthor,
-    /// The number of that flush.
-    pub seq: ObjectSeq,
-    /// Its position in it.
-    pub index: u32,
-}
-
-wire_struct!(FlushPlace { author, seq, index });
 
 /// A range of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +67,7 @@ impl Extent {
         match &self.bytes {
             ExtentBytes::Object(range) => u64::from(range.length),
             ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => bytes.len() as u64,
+            ExtentBytes::Staged(batch) => u64::from(batch.length),
         }
     }
 
@@ -84,7 +75,7 @@ impl Extent {
     pub fn positions(&self) -> Range<u64> {
         let start = match &self.bytes {
             ExtentBytes::Object(range) => range.position.0,
-            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => 0,
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) | ExtentBytes::Staged(_) => 0,
         };
         start..start.saturating_add(self.length())
     }
@@ -101,7 +92,15 @@ impl Extent {
     pub fn object(&self) -> Option<&Arc<ObjectRef>> {
         match &self.bytes {
             ExtentBytes::Object(range) => Some(&range.object),
-            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) | ExtentBytes::Staged(_) => None,
+        }
+    }
+
+    /// Its batch, if that is staged.
+    pub fn staged(&self) -> Option<&Arc<StagedBatch>> {
+        match &self.bytes {
+            ExtentBytes::Staged(batch) => Some(batch),
+            _ => None,
         }
     }
 
@@ -117,7 +116,7 @@ impl Extent {
     /// How many bytes it holds by value.
     pub fn inline_bytes(&self) -> usize {
         match &self.bytes {
-            ExtentBytes::Object(_) => 0,
+            ExtentBytes::Object(_) | ExtentBytes::Staged(_) => 0,
             ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => bytes.len(),
         }
     }
@@ -131,6 +130,7 @@ impl fmt::Display for ExtentBytes {
             Self::Inline(bytes) | Self::Flushed(_, bytes) => {
                 write!(f, "{} inline bytes", bytes.len())
             }
+            Self::Staged(batch) => write!(f, "{} staged bytes", batch.length),
         }
     }
 }
@@ -254,6 +254,40 @@ pub enum WatchEvent {
         /// The changes.
         changes: Arc<[Change]>,
     },
+}
+
+impl WatchEvent {
+    /// Changes the bytes of the extents that `is_affected` selects. An extent for which `replace` has none is left out, with
+    /// those before it in its change. The view then has a gap, and its readers ask a controller.
+    #[must_use]
+    pub fn with_bytes(
+        self,
+        is_affected: impl Fn(&ExtentBytes) -> bool,
+        replace: impl Fn(&ExtentBytes) -> Option<ExtentBytes>,
+    ) -> Self {
+        let Self::Changes { applied, changes } = &self else { return self };
+        let is_changed = |change: &Change| {
+            matches!(change, Change::Partition { extents, .. }
+                if extents.iter().any(|extent| is_affected(&extent.bytes)))
+        };
+        if !changes.iter().any(is_changed) {
+            return self;
+        }
+        let changes = changes.iter().cloned().map(|mut change| {
+            let Change::Partition { extents, .. } = &mut change else { return change };
+            for extent in std::mem::take(extents) {
+                if !is_affected(&extent.bytes) {
+                    extents.push(extent);
+                } else if let Some(bytes) = replace(&extent.bytes) {
+                    extents.push(Arc::new(Extent { bytes, ..*extent }));
+                } else {
+                    extents.clear();
+                }
+            }
+            change
+        });
+        Self::Changes { applied: *applied, changes: changes.collect() }
+    }
 }
 
 /// One change of what brokers see.

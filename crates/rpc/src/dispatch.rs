@@ -187,6 +187,7 @@ impl AcceptedConnection {
             StreamMethod::Propose => {
                 self.services.control()?.propose(&peer, opening, messages).await
             }
+            StreamMethod::Stage => self.services.control()?.stage(messages).await,
             StreamMethod::Watch => self.services.control()?.watch(&peer, opening, messages).await,
             StreamMethod::ReadBlocks => self.services.blocks()?.read_blocks(&peer, opening).await,
         }

@@ -9,6 +9,7 @@ use crate::limits::{CALLS_PER_CONNECTION_MAX, WAITING_CALLS_PER_CONNECTION_MAX};
 pub(crate) enum ServiceKind {
     Raft,
     Control,
+    Journal,
     Blocks,
     Health,
     Groups,
@@ -117,6 +118,8 @@ methods! {
         Propose = Control "propose",
         /// Events of the control plane's state.
         Watch = Control "watch",
+        /// Batches for a controller's journal; their receipts come in the same order.
+        Stage = Journal "stage",
         /// The pieces of a range of an object.
         ReadBlocks = Blocks "read_blocks",
     }
@@ -126,7 +129,7 @@ impl StreamMethod {
     /// The feature level that a node must know to have this method.
     pub(crate) const fn since(self) -> FeatureLevel {
         match self {
-            Self::Appends | Self::EarlyReplies => FeatureLevel(16),
+            Self::Appends | Self::EarlyReplies | Self::Stage => FeatureLevel(16),
             Self::Propose | Self::Watch | Self::ReadBlocks => FeatureLevel::NONE,
         }
     }

@@ -82,6 +82,9 @@ pub trait ControlService: Send + Sync + 'static {
         request: Bytes,
         until_end: MessageStream,
     ) -> Result<ReplyStream, RpcError>;
+
+    /// Writes batches to this controller's journal, and replies in their order.
+    async fn stage(&self, batches: MessageStream) -> Result<ReplyStream, RpcError>;
 }
 
 /// The part of a zone's read cache that this node holds.

@@ -89,6 +89,10 @@ impl RaftService for Echo {
 
 #[async_trait]
 impl ControlService for Echo {
+    async fn stage(&self, batches: MessageStream) -> Result<ReplyStream, RpcError> {
+        Ok(batches.map(Ok).boxed())
+    }
+
     async fn query(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         self.echo(peer, request).await
     }

@@ -50,6 +50,10 @@ impl ControlPlane for NamespaceOrder {
         let inner = self.inner.watch(start);
         Box::new(OrderedWatch { inner, tables: self.tables.clone(), next: None })
     }
+
+    fn stager(&self) -> Option<Arc<dyn ottla_control_api::FlushStager>> {
+        self.inner.stager()
+    }
 }
 
 #[async_trait]

@@ -8,6 +8,7 @@
 //! query      Query                                                                → QueryResult
 //! watch      WatchStart, then any number of InterestChange      → WatchEvent, one message for each
 //! early      BrokerId                                           → EarlyReply, one message for each
+//! stage      nothing, then any number of HeldBatches            → JournalReceipt, a result for each
 //!
 //! result     0 · the message of a result above, or 1 · the message of a CallError
 //! ```
@@ -27,7 +28,9 @@ use ottla_model::BrokerId;
 
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, WatchStart};
-use crate::{AppliedCommand, CallError, EarlyReply, Query, QueryResult};
+use crate::{
+    AppliedCommand, CallError, EarlyReply, HeldBatches, JournalReceipt, Query, QueryResult,
+};
 
 /// The version of all messages.
 const VERSION: u8 = 1;
@@ -121,6 +124,14 @@ impl TransportMessage for BrokerId {
 
 impl TransportMessage for EarlyReply {
     const NAME: &'static str = "early reply";
+}
+
+impl TransportMessage for HeldBatches {
+    const NAME: &'static str = "staged batches";
+}
+
+impl TransportMessage for JournalReceipt {
+    const NAME: &'static str = "receipt";
 }
 
 impl TransportMessage for CallError {

@@ -340,6 +340,7 @@ impl ExtentCodec {
             ExtentBytes::Flushed(place, bytes) if bytes.is_empty() => {
                 put_variant(out, IN_OWN_FLUSH, place)
             }
+            ExtentBytes::Staged(_) => unreachable!("a controller has replaced the reference"),
             ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
                 put_variant(out, INLINE, bytes)
             }

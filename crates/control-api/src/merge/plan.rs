@@ -115,7 +115,7 @@ impl MergePlan {
     pub fn of_extents(extents: &[(PartitionId, Extent)]) -> Self {
         let stored = extents.iter().filter_map(|(partition, extent)| match &extent.bytes {
             ExtentBytes::Object(range) => Some((*partition, extent, range)),
-            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) | ExtentBytes::Staged(_) => None,
         });
         let objects: BTreeMap<ObjectId, &Arc<ObjectRef>> =
             stored.clone().map(|(.., range)| (range.object.id, &range.object)).collect();

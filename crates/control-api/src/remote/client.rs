@@ -27,11 +27,13 @@ use super::limits::{
 };
 use super::proposals::{PendingProposal, propose_to};
 use super::sent_batches::SentBatches;
+use super::stager::Stager;
 use super::watch::{LocalWatch, RemoteWatch};
 use crate::codec::{TransportMessage, decode_result};
 use crate::watch::{Watch, WatchStart};
 use crate::{
-    AppliedCommand, BackOff, CallError, CallFuture, CommandKey, ControlPlane, Query, QueryResult,
+    AppliedCommand, BackOff, CallError, CallFuture, CommandKey, ControlPlane, FlushStager, Query,
+    QueryResult,
 };
 
 /// The controller in this process.
@@ -332,6 +334,10 @@ impl ControlPlane for ClusterControlPlane {
             }
             None => Box::new(LagGuard::new(remote, clients)),
         }
+    }
+
+    fn stager(&self) -> Option<Arc<dyn FlushStager>> {
+        Some(Arc::new(Stager::new(self.clients.clone(), self.sent.clone())))
     }
 }
 

@@ -78,3 +78,24 @@ pub const SENT_FLUSHES_MAX: usize = 256;
 
 /// The pause before a broker looks again for a controller with early replies.
 pub const EARLY_REPLIES_RETRY: Duration = Duration::from_secs(1);
+
+/// The flushes that a broker has sent to one journal without a receipt.
+pub const STAGED_IN_FLIGHT_MAX: usize = 16;
+
+/// A flush without all receipts after this time goes into the Raft log, which needs no particular follower.
+pub const RECEIPT_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// A holder gets no flush for this time after a failure. The pause doubles with each further one in a row.
+pub const HOLDER_PAUSE_FIRST: Duration = Duration::from_millis(50);
+
+/// The longest such pause.
+pub const HOLDER_PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// The interval at which a broker asks the holders for their status, and the time that they have for it.
+pub const HOLDER_POLL: Duration = Duration::from_secs(1);
+
+/// A broker that has had nothing to stage for this long stops asking.
+pub const STAGER_IDLE: Duration = Duration::from_secs(60);
+
+/// The partitions whose readers a broker remembers.
+pub const READ_PARTITIONS_MAX: usize = 100_000;

@@ -43,12 +43,14 @@ mod controllers;
 mod delay;
 mod early_replies;
 mod failed_controllers;
+mod holder;
 mod lag;
 mod leader;
 mod limits;
 mod proposals;
 mod sent_batches;
 mod service;
+mod stager;
 mod watch;
 mod zone;
 

@@ -14,7 +14,7 @@ use ottla_model::{BrokerAuthor, BrokerId, ObjectSeq};
 use parking_lot::Mutex;
 
 use super::limits::{SENT_BYTES_MAX, SENT_FLUSHES_MAX};
-use crate::view::{Change, Extent, ExtentBytes, FlushPlace, WatchEvent};
+use crate::view::{ExtentBytes, FlushPlace, WatchEvent};
 
 /// The batches of the last flushes. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -35,14 +35,16 @@ struct SentFlush {
 }
 
 impl SentBatches {
-    /// Remembers a flush, unless it is a repetition.
+    /// Remembers a flush, unless it is a repetition or a reference.
     pub fn add(&self, flush: &CommitInline) {
         let id = (flush.author, flush.seq);
         let mut sent = self.0.lock();
-        if sent.flushes.iter().rev().take(COMMAND_WINDOW).any(|last| last.id == id) {
+        let is_repeated = sent.flushes.iter().rev().take(COMMAND_WINDOW).any(|last| last.id == id);
+        if is_repeated || flush.staged_batches() > 0 {
             return;
         }
-        let batches = flush.batches.iter().map(|batch| Arc::clone(&batch.bytes)).collect();
+        let batches =
+            flush.batches.iter().filter_map(|batch| batch.bytes.carried().cloned()).collect();
         let bytes = flush.record_bytes();
         sent.flushes.push_back(SentFlush { id, batches, bytes });
         sent.bytes += bytes;
@@ -79,23 +81,13 @@ fn with_flushed(
     event: WatchEvent,
     replace: impl Fn(FlushPlace, &Bytes) -> Option<ExtentBytes>,
 ) -> WatchEvent {
-    let WatchEvent::Changes { applied, changes } = event else { return event };
-    let changes = changes.iter().cloned().map(|mut change| {
-        if let Change::Partition { extents, .. } = &mut change {
-            for extent in std::mem::take(extents) {
-                let ExtentBytes::Flushed(place, bytes) = &extent.bytes else {
-                    extents.push(extent);
-                    continue;
-                };
-                match replace(*place, bytes) {
-                    Some(bytes) => extents.push(Arc::new(Extent { bytes, ..*extent })),
-                    None => extents.clear(),
-                }
-            }
-        }
-        change
-    });
-    WatchEvent::Changes { applied, changes: changes.collect() }
+    event.with_bytes(
+        |bytes| matches!(bytes, ExtentBytes::Flushed(..)),
+        |bytes| match bytes {
+            ExtentBytes::Flushed(place, bytes) => replace(*place, bytes),
+            _ => None,
+        },
+    )
 }
 
 #[cfg(test)]
@@ -108,6 +100,7 @@ mod tests {
 
     use super::*;
     use crate::codec::TransportMessage as _;
+    use crate::view::{Change, Extent};
 
     const WRITER: BrokerAuthor = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(7) };
     const PARTITION: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
@@ -127,6 +120,7 @@ mod tests {
             seq: ObjectSeq(seq.into()),
             follows: 0,
             batches: vec![batch],
+            holders: Vec::new(),
         }
     }
 

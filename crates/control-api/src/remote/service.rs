@@ -12,12 +12,12 @@ use ottla_model::BrokerId;
 use ottla_rpc::{ControlService, MessageStream, PeerNode, ReplyStream, RpcError};
 
 use super::delay::DelayMeter;
-use super::limits::{COMMANDS_IN_FLIGHT_MAX, WATCH_PIECE_BYTES};
+use super::limits::{COMMANDS_IN_FLIGHT_MAX, STAGED_IN_FLIGHT_MAX, WATCH_PIECE_BYTES};
 use super::sent_batches::without_bytes_of;
 use crate::codec::{TransportMessage, encode_result};
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, Watch, WatchStart};
-use crate::{AppliedCommand, CallError, CallFuture, ControlPlane, Query};
+use crate::{AppliedCommand, CallError, CallFuture, ControlPlane, HeldBatches, Query};
 
 /// Answers for a control plane in this process, whether it leads or not.
 pub struct ControlPlaneService(pub Arc<dyn ControlPlane>);
@@ -74,6 +74,18 @@ impl ControlService for ControlPlaneService {
         let replies = self.0.early_replies(broker).unwrap_or_else(|| stream::pending().boxed());
         let replies = replies.take_until(until_end.into_future());
         Ok(replies.map(|reply| Ok(reply.encode().into())).boxed())
+    }
+
+    async fn stage(&self, batches: MessageStream) -> Result<ReplyStream, RpcError> {
+        let plane = self.0.clone();
+        let receipts = batches.map(move |message| {
+            let held = HeldBatches::decode(&message).map(|batches| plane.hold(batches));
+            async move {
+                let held = held.map_err(|error| RpcError::Refused(error.to_string()))?;
+                Ok(encode_result(&held.await))
+            }
+        });
+        Ok(receipts.buffered(STAGED_IN_FLIGHT_MAX).boxed())
     }
 }
 

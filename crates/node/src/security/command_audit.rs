@@ -53,6 +53,10 @@ impl ControlService for AuditedControl {
     ) -> Result<ReplyStream, RpcError> {
         self.0.early_replies(peer, request, until_end).await
     }
+
+    async fn stage(&self, batches: MessageStream) -> Result<ReplyStream, RpcError> {
+        self.0.stage(batches).await
+    }
 }
 
 /// The control plane for one operator.

@@ -150,4 +150,8 @@ impl ControlPlane for FencedControl {
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
         self.inner.watch(start)
     }
+
+    fn stager(&self) -> Option<Arc<dyn ottla_control_api::FlushStager>> {
+        self.inner.stager()
+    }
 }

@@ -16,7 +16,7 @@ use ottla_format::codec::put_bytes;
 use super::*;
 
 /// The number of the newest golden files. Raise it for new samples.
-const NEWEST: usize = 26;
+const NEWEST: usize = 27;
 
 /// Checks that the golden files of a name hold exactly the bytes of the samples.
 fn check_golden<M: TransportMessage + PartialEq + Debug>(name: &str, samples: &[M]) {
@@ -51,6 +51,8 @@ fn golden_messages_are_read_and_written_byte_for_byte() {
     check_golden("replies", &replies());
     check_golden("events", &events());
     check_golden("errors", &errors());
+    check_golden("held", &[staging::held()]);
+    check_golden("receipts", &[JournalReceipt { holder: 7 }]);
     let start = WatchStart {
         after: Some(AppliedIndex(9)),
         interest: [PARTITION].into(),

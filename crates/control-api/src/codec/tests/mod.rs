@@ -14,6 +14,7 @@ mod mirrors;
 mod namespace_limits;
 mod security;
 mod share;
+mod staging;
 mod surveys;
 mod transactions;
 
@@ -136,7 +137,7 @@ fn queries() -> Vec<Query> {
     .chain(documents::queries())
     .chain([mirrors::queries(), namespace_limits::queries()].concat())
     .chain([Query::TableLanes, Query::StorageCharges(Some(vec!["red".into()]))])
-    .chain([inline::queries(), locating::queries().into()].concat())
+    .chain([inline::queries(), locating::queries().into(), staging::queries()].concat())
     .collect::<Vec<_>>()
 }
 
@@ -338,8 +339,8 @@ fn results() -> Vec<QueryResult> {
     results.extend(mirrors::results());
     results.extend(namespace_limits::results());
     results.extend([QueryResult::TableLanes(5), storage_charges()]);
-    results.push(inline::result());
-    results.push(locating::result());
+    results.extend([inline::result(), locating::result()]);
+    results.extend(staging::results());
     results
 }
 

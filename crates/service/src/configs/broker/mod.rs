@@ -319,9 +319,13 @@ mod tests {
 
     #[test]
     fn an_inline_rate_is_a_number_within_its_bounds() {
-        for (rate, is_valid) in
-            [("0", true), (" 67108864", true), ("67108865", false), ("-1", false), ("true", false)]
-        {
+        for (rate, is_valid) in [
+            ("0", true),
+            (" 1073741824", true),
+            ("1073741825", false),
+            ("-1", false),
+            ("true", false),
+        ] {
             assert_eq!(check(InlineConfigs::BROKER_RATE, rate, "").is_ok(), is_valid, "{rate}");
         }
     }

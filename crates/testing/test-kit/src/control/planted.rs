@@ -120,6 +120,7 @@ impl PartitionRecords {
             ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
                 ExtentLocation::Inline(bytes[..].into())
             }
+            ExtentBytes::Staged(batch) => ExtentLocation::Staged(batch.clone()),
             ExtentBytes::Object(range) => {
                 let object = self.objects.entry(range.object.id).or_insert(ObjectEntry {
                     name: range.object.name,
