@@ -8,6 +8,7 @@
 //! | [`archive`] | snapshots and log in the bucket, and the way back from there: the crate `ottla-archive` |
 //! | [`raft`] | openraft over log, snapshots and state |
 //! | [`watch`] | the changes of the state, for brokers that follow it |
+//! | `flush_journal` | the batches that brokers have staged here, beside the log |
 //! | [`checkpoint`] | a second copy of the state, which makes a restart fast |
 //! | [`controller`] | a running controller, and the API for brokers in its process |
 //!
@@ -16,6 +17,7 @@
 
 pub mod checkpoint;
 pub mod controller;
+mod flush_journal;
 pub mod limits;
 pub mod raft;
 pub mod raft_log;

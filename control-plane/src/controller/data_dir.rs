@@ -7,6 +7,7 @@
 //!   draft         the same without a cluster; deleted when the other controllers know this one as a member
 //!   claim         the last claim of the bucket that this node wrote; it shows an older copy of the bucket
 //!   raft/         the Raft log and the vote
+//!   journal/      staged records that are not in the bucket yet; made for the first of them
 //!   snapshots/    the snapshots
 //!   incoming/     a snapshot that another controller sends; emptied at a start
 //!   checkpoint/   sled; can be deleted while the process is down
@@ -23,6 +24,7 @@ use ottla_format::node_identity::NodeIdentity;
 use ottla_model::{BrokerId, ClusterId};
 
 use super::error::StartError;
+use crate::flush_journal::JournalPlace;
 
 const LOCK: &str = "lock";
 const IDENTITY: &str = "identity";
@@ -147,6 +149,16 @@ impl DataDirectory {
     /// The directory of the snapshots.
     pub fn snapshots(&self) -> Result<Arc<dyn Directory>, StartError> {
         self.open_directory(SNAPSHOTS)
+    }
+
+    /// The directory in which the journal has its own.
+    pub(super) fn journal_parent(&self) -> Arc<dyn Directory> {
+        Arc::clone(&self.root)
+    }
+
+    /// Whether this controller has ever held staged records.
+    pub(super) fn has_journal(&self) -> Result<bool, StartError> {
+        JournalPlace::exists_in(&*self.root).map_err(failed(&*self.root, "list", ""))
     }
 
     /// The directory for a snapshot of another controller.

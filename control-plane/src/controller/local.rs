@@ -3,6 +3,7 @@
 //! Every controller follows the state and serves watches. Commands and queries need the leader: elsewhere they
 //! get [`CallError::NotLeader`] with its address.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -13,8 +14,8 @@ use ottla_control_api::namespace_limits::{MetadataReport, NamespaceUsage};
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane,
-    EarlyReplyStream, JobHostReport, JobHosts, KnownObject, LocateExtents, OffsetsTopicPage,
-    OffsetsTopicRead, PurgeProgress, Query, QueryResult, Session,
+    EarlyReplyStream, HeldBatches, JobHostReport, JobHosts, JournalReceipt, KnownObject,
+    OffsetsTopicPage, OffsetsTopicRead, PurgeProgress, Query, QueryResult, Session,
 };
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::command::{CommandBody, Fenced};
@@ -31,6 +32,10 @@ use super::leader::leadership::ControllerRole;
 use super::ownership::lease_loan::lend_lease;
 use super::parts::ControllerParts;
 use super::proposer::not_leader;
+use super::staged_reads::WatchWithBytes;
+use super::staging_calls::is_about_staging;
+use super::staging_control::{StagingControl, StagingPause};
+use crate::flush_journal::JournalReader;
 use crate::limits::{APPLIED_WAIT_MAX, CALL_DEADLINE, NEXT_MILLISECOND};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft::{
@@ -51,6 +56,8 @@ pub struct LocalControlPlane {
     notices: SyncNotices,
     successor: NamedSuccessor,
     held: HeldCommands,
+    pub(super) journals: JournalReader,
+    pub(super) staging: StagingControl,
 }
 
 #[async_trait]
@@ -100,8 +107,8 @@ impl ControlPlane for LocalControlPlane {
             Query::AppliedInlineExtents { applied, after } => QueryResult::InlineExtents(
                 self.state_with(applied).await?.inline_extents(after, u64::MAX),
             ),
-            Query::LocateExtents(LocateExtents { applied: Some(applied), finds }) => {
-                QueryResult::ExtentPages(self.state_with(applied).await?.locate_extents(&finds))
+            Query::LocateExtents(_) | Query::FindExtents(_) | Query::FindTimestamp(..) => {
+                self.extents_with_bytes(&query).await?
             }
             Query::AwaitArchive => {
                 let (term, applied) = (self.term()?, self.machine.last_non_tick());
@@ -127,12 +134,18 @@ impl ControlPlane for LocalControlPlane {
                 QueryResult::PurgeProgress(self.purge_progress(start).await?)
             }
             Query::Quorum => self.quorum().await?,
+            query if is_about_staging(&query) => self.answer_about_staging(query).await?,
             query => self.answer_from_state(query).await?,
         })
     }
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
-        Box::new(self.machine.watch(start))
+        let journal = self.journals.journal.clone();
+        Box::new(WatchWithBytes { inner: self.machine.watch(start), journal })
+    }
+
+    fn hold(&self, batches: HeldBatches) -> CallFuture<JournalReceipt> {
+        self.journals.journal.hold(batches)
     }
 
     fn early_replies(&self, broker: BrokerId) -> Option<EarlyReplyStream> {
@@ -150,6 +163,12 @@ impl HandsOver for LocalControlPlane {
             tracing::debug!(successor, "lent the lease of the object store");
         }
         self.successor.note(successor);
+    }
+
+    async fn prepare_voter_change(&self, leaving: BTreeSet<u64>) -> Result<Box<dyn Send>, String> {
+        let pause: StagingPause =
+            self.end_staging(leaving).await.map_err(|error| error.to_string())?;
+        Ok(Box::new(pause))
     }
 }
 
@@ -169,6 +188,8 @@ impl LocalControlPlane {
             notices: parts.notices.clone(),
             successor: parts.loans.successor.clone(),
             held: HeldCommands::new(parts),
+            journals: parts.journals.clone(),
+            staging: parts.staging.clone(),
         }
     }
 
@@ -233,7 +254,7 @@ impl LocalControlPlane {
     }
 
     /// A copy of the state that includes every command that any controller replied to before this call.
-    async fn current_state(&self) -> Result<State, CallError> {
+    pub(super) async fn current_state(&self) -> Result<State, CallError> {
         let announced = self.notices.announced();
         let confirmed = async {
             let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
@@ -265,7 +286,7 @@ impl LocalControlPlane {
     }
 
     /// A copy of this node's state once it has an entry, whether it leads or not.
-    async fn state_with(&self, entry: AppliedIndex) -> Result<State, CallError> {
+    pub(super) async fn state_with(&self, entry: AppliedIndex) -> Result<State, CallError> {
         let mut applied = self.machine.applied();
         if timeout(APPLIED_WAIT_MAX, applied.wait_for(|applied| *applied >= entry)).await.is_err() {
             return self.current_state().await;

@@ -5,11 +5,11 @@
 //! | Module | Is |
 //! | --- | --- |
 //! | `start` | start, stop, and the tasks of every controller |
-//! | [`local`] | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
+//! | [`local`], `staged_reads`, `staging_calls` | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
 //! | `leader` | the work of a leader's term |
 //! | `ownership` | the proof that this history owns the bucket |
 //! | [`proposer`] | the one way into the log |
-//! | `parts`, `archive_control`, `bucket_control` | the values that tasks share |
+//! | `parts`, `archive_control`, `bucket_control`, `staging_control` | the values that tasks share |
 //! | [`replicated_clock`], `time_gaps` | the time that commands carry |
 //! | [`data_dir`], [`options`], `error` | the files on disk; settings; the errors of a start |
 
@@ -25,6 +25,9 @@ mod ownership;
 mod parts;
 pub mod proposer;
 pub mod replicated_clock;
+mod staged_reads;
+mod staging_calls;
+mod staging_control;
 mod start;
 mod time_gaps;
 

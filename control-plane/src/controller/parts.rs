@@ -7,6 +7,8 @@ use ottla_telemetry::Metrics;
 
 use super::archive_control::ArchiveControl;
 use super::bucket_control::BucketControl;
+use super::staging_control::StagingControl;
+use crate::flush_journal::JournalReader;
 use crate::raft::{LoanReceiver, Raft, StateMachine, SyncNotices};
 use crate::raft_log::RaftLog;
 
@@ -23,4 +25,6 @@ pub(crate) struct ControllerParts {
     pub bucket: BucketControl,
     pub loans: LoanReceiver,
     pub notices: SyncNotices,
+    pub journals: JournalReader,
+    pub staging: StagingControl,
 }

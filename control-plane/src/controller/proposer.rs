@@ -40,6 +40,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::bucket_control::BucketOptions;
 use super::parts::ControllerParts;
 use super::replicated_clock::ReplicatedClock;
+use super::staging_control::StagingControl;
 use crate::archive::bucket_log::{BUCKET_FULL, BucketLog, EntryDurability};
 use crate::limits::{
     CALL_DEADLINE, COMMAND_BYTES_MAX, COMMAND_HELD_MAX, PROPOSALS_WAITING, VERDICT_WAIT_MAX,
@@ -85,6 +86,7 @@ impl Proposer {
             clock,
             bucket: parts.bucket.options.subscribe(),
             bucket_log: parts.archive.bucket_log.clone(),
+            staging: parts.staging.clone(),
             level: FeatureLevel::NONE,
         };
         let task = vital.spawn("the proposer", proposing.run(pending, ended.clone()));
@@ -197,6 +199,7 @@ struct Proposing {
     clock: Arc<Mutex<ReplicatedClock>>,
     bucket: watch::Receiver<Option<BucketOptions>>,
     bucket_log: Option<BucketLog>,
+    staging: StagingControl,
     /// A level never falls: the state is read, under its lock, only when this one is too low.
     level: FeatureLevel,
 }
@@ -256,7 +259,7 @@ impl Proposing {
     }
 
     async fn propose(&mut self, pending: PendingCommand) -> Result<(), Fatal<TypeConfig>> {
-        let PendingCommand { body, deadline, result } = pending;
+        let PendingCommand { mut body, deadline, result } = pending;
         let has_records =
             matches!(body, CommandBody::CommitObjects(_) | CommandBody::CommitInline(_));
         let time = self.stamp(has_records).await?;
@@ -277,6 +280,13 @@ impl Proposing {
         if let Err(error) = check_level(&body, self.level) {
             let _ = result.send(Err(error));
             return Ok(());
+        }
+        if let CommandBody::CommitInline(flush) = &mut body
+            && flush.staged_batches() > 0
+            && !self.staging.admits(&flush.holders)
+        {
+            // Only the state machine can decline: an earlier send of the flush may be stored.
+            flush.batches.clear();
         }
         let command = EncodedCommand::new(Command { time, body });
         if command.encoded_bytes() > COMMAND_BYTES_MAX {

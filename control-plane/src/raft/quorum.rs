@@ -9,6 +9,8 @@
 //! A change that would leave the control plane without a majority that answers is refused: it could not be
 //! undone. So is the promotion of a learner that lacks entries: the others would have to wait for it.
 //!
+//! The voters change only while no record is staged in their journals (I-HELD).
+//!
 //! A machine that got a new disk is a new member under its old node id. Its promotion removes the old member.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,11 +42,14 @@ pub struct QuorumService {
     leader: Arc<OnceLock<Weak<dyn HandsOver>>>,
 }
 
-/// The work of a leader before it transfers its leadership.
+/// The work of a leader before it transfers its leadership, or changes the voters.
 #[async_trait]
 pub(crate) trait HandsOver: Send + Sync {
     /// Prepares the hand-over to the voter with this Raft id.
     async fn prepare_hand_over(&self, successor: u64);
+
+    /// Prepares a change of the voters that removes `leaving`. The result is kept until the change has ended.
+    async fn prepare_voter_change(&self, leaving: BTreeSet<u64>) -> Result<Box<dyn Send>, String>;
 }
 
 type MemberChange = ChangeMembers<u64, BasicNode>;
@@ -166,21 +171,46 @@ impl QuorumService {
     fn start_change(&self, change: MemberChange) -> oneshot::Receiver<Result<(), String>> {
         let (sender, changed) = oneshot::channel();
         let raft = self.raft.clone();
+        let leader = self.leader.get().and_then(Weak::upgrade);
         tracing::info!(%change, "changing the Raft membership");
         self.vital.spawn("a membership change", async move {
-            let result = match raft.change_membership(change, false).await {
-                Ok(_) => Ok(()),
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                    Err("this node is no longer the leader; check `ottla quorum status`".to_owned())
-                }
-                Err(error) => Err(error.to_string()),
-            };
+            let result = change_members(&raft, leader, change).await;
             if let Err(reason) = &result {
                 tracing::warn!(reason, "the Raft membership change failed");
             }
             let _ = sender.send(result);
         });
         changed
+    }
+}
+
+async fn change_members(
+    raft: &Raft,
+    leader: Option<Arc<dyn HandsOver>>,
+    change: MemberChange,
+) -> Result<(), String> {
+    let _prepared = match leader.zip(leaving_voters(&change)) {
+        Some((leader, leaving)) => Some(leader.prepare_voter_change(leaving).await?),
+        None => None,
+    };
+    match raft.change_membership(change, false).await {
+        Ok(_) => Ok(()),
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+            Err("this node is no longer the leader; check `ottla quorum status`".to_owned())
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// The voters that a change removes. `None`: it neither adds nor removes any.
+fn leaving_voters(change: &MemberChange) -> Option<BTreeSet<u64>> {
+    match change {
+        ChangeMembers::AddVoterIds(added) => (!added.is_empty()).then(BTreeSet::new),
+        ChangeMembers::RemoveVoters(removed) => Some(removed.clone()),
+        ChangeMembers::Batch(changes) => {
+            changes.iter().filter_map(leaving_voters).reduce(|all, more| &all | &more)
+        }
+        _ => None,
     }
 }
 

@@ -140,7 +140,7 @@ impl StateMachineStore {
                         let applied = inner.state.apply(index, &command);
                         self.commands.count(command.body.content().kind());
                         if let CommandBody::CommitInline(flush) = &command.body {
-                            inner.inline_bytes += flush.record_bytes() as u64;
+                            inner.inline_bytes += flush.carried_bytes() as u64;
                         }
                         changes.push((index, applied.changes));
                         if responder.is_none() {

@@ -124,6 +124,8 @@ fn is_barrier(entry: &LogEntry) -> bool {
             CommandKind::CommitInline
                 | CommandKind::CommitObjects
                 | CommandKind::CommitMove
+                | CommandKind::CommitUpload
+                | CommandKind::UnstageBatches
                 | CommandKind::ChangeDeliveries
                 | CommandKind::CommitOffsets
                 | CommandKind::AddToTransaction

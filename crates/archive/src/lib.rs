@@ -9,6 +9,12 @@
 //! It is outside of the replicated state: no command and no digest knows it.
 //! A leader writes to it only under the lease of a claim (`claims`).
 //!
+//! # Staged records
+//!
+//! An entry can refer to batches that only the controllers' journals have. The archive *has* an entry only once it also has
+//! the commands that give bytes to all staged extents up to it. A replay therefore ends before the oldest extent that is still
+//! staged (`replay_tail`), and the leader has brokers upload their batches before it writes a piece.
+//!
 //! # Layout
 //!
 //! A *line* is one uninterrupted history: consecutive *pieces* of the log, each under a key with the index
@@ -59,6 +65,7 @@ mod line_writer;
 mod listing;
 mod lost_changes;
 mod replay;
+mod replay_tail;
 pub mod snapshot;
 
 use ottla_control_api::CallError;
@@ -119,6 +126,15 @@ pub enum ArchiveError {
         /// The first entry after the gap.
         found: u64,
     },
+    /// The log behind a snapshot ends too early.
+    #[error(
+        "the archived log ends before the records of entry {0} are in the object store: an \
+         archive object is missing"
+    )]
+    NotWhole(u64),
+    /// The leader has records that are neither in the bucket nor in its log.
+    #[error("records in the controllers' journals have not reached the object store")]
+    StillStaged,
     /// A snapshot cannot be read.
     #[error("cannot read an archived snapshot: {0}")]
     Snapshot(#[from] SnapshotError),

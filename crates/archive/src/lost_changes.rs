@@ -112,6 +112,8 @@ impl LostChange {
             | Kind::FromBroker
             // The cluster repeats this bookkeeping by itself.
             | Kind::CommitMove
+            | Kind::CommitUpload
+            | Kind::UnstageBatches
             | Kind::AppendCopies
             | Kind::CopyPoint
             | Kind::ConfirmCondemned

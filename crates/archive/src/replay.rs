@@ -15,6 +15,7 @@ use ottla_state::State;
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::ARCHIVE_READS_AT_ONCE;
+use crate::replay_tail::ReplayTail;
 use crate::snapshot::{SnapshotError, load_bytes};
 
 /// The state at the end of an archive.
@@ -42,8 +43,11 @@ pub struct ArchivedState {
     pub next_piece: u64,
     /// The addresses of the controllers in the last membership.
     pub controllers: Vec<HostPort>,
-    /// The state.
+    /// The newest state in which no extent is staged. It can be from before the last entry.
     pub state: State,
+    /// The state after the last entry, if that has staged extents.
+    ahead: Option<Box<State>>,
+    tail: ReplayTail,
 }
 
 /// Reads the newest line of a cluster's archive: the newest snapshot that can be read, and the log behind
@@ -81,14 +85,28 @@ pub(crate) async fn read_listed(
     listing: &ArchiveListing,
 ) -> Result<ArchivedState, ArchiveError> {
     let line = listing.newest_line().ok_or(ArchiveError::Empty(cluster))?;
-    let mut archived = read_newest_snapshot(store, cluster, (listing, line)).await?;
-    let firsts = listing.pieces_from(line, archived.next);
-    let pieces = firsts.into_iter().map(|first| read_piece(store, cluster, line, first));
-    let mut pieces = stream::iter(pieces).buffered(ARCHIVE_READS_AT_ONCE);
-    while let Some(piece) = pieces.try_next().await? {
-        archived.apply(piece)?;
+    let mut before = None;
+    loop {
+        let mut archived = read_newest_snapshot(store, cluster, (listing, line), before).await?;
+        let firsts = listing.pieces_from(line, archived.next);
+        let pieces = firsts.into_iter().map(|first| read_piece(store, cluster, line, first));
+        let mut pieces = stream::iter(pieces).buffered(ARCHIVE_READS_AT_ONCE);
+        while let Some(piece) = pieces.try_next().await? {
+            archived.replay(piece)?;
+        }
+        match archived.return_to_whole() {
+            // A copy of a bucket can have a snapshot without the pieces that were written before it.
+            Err(error)
+                if listing
+                    .snapshots(line)
+                    .all(|other| Some(other.applied) >= archived.snapshot) =>
+            {
+                return Err(error);
+            }
+            Err(_) => before = archived.snapshot,
+            Ok(()) => return Ok(archived),
+        }
     }
-    Ok(archived)
 }
 
 /// Reads the piece of a line that begins with the entry `first`.
@@ -109,11 +127,12 @@ pub async fn read_piece(
     get_decoded(store, &key, decode).await
 }
 
-/// The state of the newest snapshot that can be read; that of a new cluster when there was none yet.
+/// The state of the newest snapshot that can be read, if any `before` an entry; that of a new cluster when there was none yet.
 async fn read_newest_snapshot(
     store: &dyn Store,
     cluster: ClusterId,
     (listing, line): (&ArchiveListing, ArchiveLine),
+    before: Option<AppliedIndex>,
 ) -> Result<ArchivedState, ArchiveError> {
     let mut archived = ArchivedState {
         unused_line: listing.unused_line(),
@@ -122,7 +141,8 @@ async fn read_newest_snapshot(
         ..ArchivedState::before_first_entry(cluster, line)
     };
     let mut last_error = None;
-    for snapshot in listing.snapshots(line) {
+    let is_early = |snapshot: &&ArchivedSnapshot| before.is_none_or(|end| snapshot.applied < end);
+    for snapshot in listing.snapshots(line).filter(is_early) {
         match read_snapshot(store, cluster, snapshot).await {
             Ok((state, membership)) => {
                 archived.controllers = addresses(&membership);
@@ -208,6 +228,8 @@ impl ArchivedState {
             next_piece: 0,
             controllers: Vec::new(),
             state: State::new(cluster),
+            ahead: None,
+            tail: ReplayTail::default(),
         }
     }
 
@@ -222,6 +244,23 @@ impl ArchivedState {
     /// # Errors
     /// When entries are missing before it, or one cannot be applied by this version.
     pub fn apply(&mut self, piece: ArchivePiece) -> Result<(), ArchiveError> {
+        let replayed = self.replay(piece);
+        self.return_to_whole().and(replayed)
+    }
+
+    /// Goes back to the newest whole state.
+    fn return_to_whole(&mut self) -> Result<(), ArchiveError> {
+        let Some(oldest) = self.state.oldest_staged() else { return Ok(()) };
+        let whole = self.tail.whole_before(oldest).ok_or(ArchiveError::NotWhole(oldest.0))?;
+        self.ahead = Some(Box::new(std::mem::replace(&mut self.state, whole)));
+        Ok(())
+    }
+
+    /// Applies a piece to the state after the last entry, and stays at its end.
+    fn replay(&mut self, piece: ArchivePiece) -> Result<(), ArchiveError> {
+        if let Some(ahead) = self.ahead.take() {
+            self.state = *ahead;
+        }
         if piece.first > self.next {
             return Err(ArchiveError::Gap { missing: self.next, found: piece.first });
         }
@@ -235,6 +274,7 @@ impl ArchivedState {
                 ArchiveError::Damaged { key, source }
             })?;
         }
+        self.tail.end_piece(&self.state);
         Ok(())
     }
 
@@ -247,20 +287,21 @@ impl ArchivedState {
 
     fn apply_entry(&mut self, entry: &Entry) -> Result<(), DecodeError> {
         let index = AppliedIndex(entry.id.index);
-        match &entry.payload {
-            EntryContent::Blank => self.state.skip_to(index),
+        let command = match &entry.payload {
+            EntryContent::Blank => None,
             EntryContent::Membership(membership) => {
                 self.controllers = addresses(membership);
-                self.state.skip_to(index);
+                None
             }
             EntryContent::Command(bytes) => {
                 let command = Command::decode(bytes)?;
                 if let CommandBody::RaiseFeatureLevel { to } = command.body {
                     check_feature_level(to)?;
                 }
-                self.state.apply(index, &command);
+                Some(command)
             }
-        }
+        };
+        self.tail.apply(&mut self.state, index, command);
         self.next = entry.id.index + 1;
         Ok(())
     }

@@ -71,6 +71,8 @@ fn is_client_change(entry: &Entry) -> bool {
             | CommandBody::AcquireLease(_)
             | CommandBody::ReleaseLease(_)
             | CommandBody::AbandonObject(_)
+            | CommandBody::CommitUpload(_)
+            | CommandBody::UnstageBatches(_)
             | CommandBody::ConfirmCondemned { .. }
             | CommandBody::ForgetObjects(_)
     )

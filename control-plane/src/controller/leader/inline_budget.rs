@@ -2,7 +2,7 @@
 //!
 //! A broker that reports producers is granted what the others leave, and at least an equal share. The grants shrink while
 //! the move or the archive falls behind, so that more of the load goes into objects. A flush beyond the hard bounds is
-//! declined.
+//! declined. Only a cluster that stages most of its bytes gets more than [`InlineConfigs::CARRIED_RATE_MAX`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +43,8 @@ struct BrokerUsage {
     period_start: Instant,
     present: BTreeMap<BrokerId, u64>,
     last: BTreeMap<BrokerId, u64>,
+    /// The bytes that were not staged, in the present period and in the last one.
+    carried: [u64; 2],
 }
 
 impl InlineBudget {
@@ -58,13 +60,15 @@ impl InlineBudget {
         propose: impl FnOnce(CommandBody) -> CallFuture<AppliedCommand>,
     ) -> CallFuture<AppliedCommand> {
         let CommandBody::CommitInline(flush) = &mut command else { return propose(command) };
-        let bytes = u32::try_from(flush.record_bytes()).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(flush.carried_bytes()).unwrap_or(u32::MAX);
         let room = Arc::clone(&self.in_flight).try_acquire_many_owned(bytes);
         if room.is_err() || self.machine.facts().inline_fill_percent() >= 100 {
             // Only the state machine can decline: an earlier send of the flush may be stored.
             flush.batches.clear();
         } else {
-            self.usage.lock().add(flush.author.broker, bytes.into(), Instant::now());
+            let mut usage = self.usage.lock();
+            usage.add(flush.author.broker, flush.record_bytes() as u64, Instant::now());
+            usage.carried[0] += u64::from(bytes);
         }
         let applied = propose(command);
         Box::pin(async move {
@@ -84,7 +88,7 @@ impl InlineBudget {
 
 impl BrokerUsage {
     fn new(now: Instant) -> Self {
-        Self { period_start: now, present: BTreeMap::new(), last: BTreeMap::new() }
+        Self { period_start: now, present: BTreeMap::new(), last: BTreeMap::new(), carried: [0; 2] }
     }
 
     fn add(&mut self, broker: BrokerId, bytes: u64, now: Instant) {
@@ -98,6 +102,7 @@ impl BrokerUsage {
             *self = Self::new(now);
         } else if age >= PERIOD {
             self.last = std::mem::take(&mut self.present);
+            self.carried = [0, self.carried[0]];
             self.period_start += PERIOD;
         }
     }
@@ -118,7 +123,10 @@ impl BrokerUsage {
             used.entry(*other).and_modify(|last| *last = (*last).max(*bytes)).or_insert(*bytes);
         }
         used.insert(broker, u64::MAX);
-        let share = fair_share(used.into_values().collect(), configs.cluster_rate);
+        let all: u64 = self.last.values().chain(self.present.values()).sum();
+        let is_staging = all > 2 * self.carried.iter().sum::<u64>();
+        let rate_max = if is_staging { u64::MAX } else { InlineConfigs::CARRIED_RATE_MAX };
+        let share = fair_share(used.into_values().collect(), configs.cluster_rate.min(rate_max));
         if configs.is_enabled { share.min(configs.broker_rate) * percent / 100 } else { 0 }
     }
 }

@@ -27,6 +27,7 @@ use super::sessions::Sessions;
 use super::spare_id_clients::SpareIdClients;
 use super::state_pressure::StatePressure;
 use super::time_witnesses::TimeWitnesses;
+use super::unstager::Unstager;
 use crate::controller::options::{CondemnedDelay, ControllerOptions};
 use crate::controller::ownership::keeper::Keeper;
 use crate::controller::ownership::proof::ProofGate;
@@ -111,10 +112,9 @@ impl LeaderTerm {
             proposing,
             vital.spawn("the witnesses of time", witnesses.run(ended.clone())),
             vital.spawn("the housekeeper", housekeeper.run(ended.clone())),
+            vital.spawn("the unstager", Unstager::new(parts, proposer.clone()).run(ended.clone())),
             vital.spawn("the archiver", use_bucket(parts.clone(), gate.clone(), keeper, ended)),
         ];
-        let (tasks, missing, spare_id_clients) =
-            (Mutex::new(tasks), Mutex::default(), Mutex::default());
         let bounds = NamespaceBounds::new(
             machine.clone(),
             proposer.clone(),
@@ -134,9 +134,9 @@ impl LeaderTerm {
             applied,
             clock,
             end,
-            tasks,
-            missing,
-            spare_id_clients,
+            tasks: Mutex::new(tasks),
+            missing: Mutex::default(),
+            spare_id_clients: Mutex::default(),
         }
     }
 

@@ -29,3 +29,4 @@ pub(super) mod start_commands;
 pub(super) mod state_pressure;
 mod storage_charges;
 pub(super) mod time_witnesses;
+mod unstager;

@@ -77,6 +77,7 @@ impl EarlierBrokers {
     pub fn unchecked(&self, state: &State, command: &CommandBody) -> Option<BrokerId> {
         let uploader = match command {
             CommandBody::CommitObjects(commit) => commit.author,
+            CommandBody::CommitUpload(upload) => upload.author,
             CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
             CommandBody::CommitOutput(commit) | CommandBody::CommitIndex(commit) => {
                 state.lease(commit.job)?.holder
@@ -156,6 +157,7 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
         CommandBody::CommitMerge(_)
         | CommandBody::CommitOutput(_)
         | CommandBody::CommitIndex(_)
+        | CommandBody::CommitUpload(_)
         | CommandBody::CommitMove(_) => {
             // Only the state machine knows the nonce in the name, and whether the lease still counts.
             let known = state.objects().last();
@@ -164,5 +166,28 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
             trial.objects().after(known).next().map(|(_, object)| object.name)
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_format::command::CommitUpload;
+    use ottla_model::{Attempt, BrokerAuthor, BrokerEpoch, ClusterId, ObjectSeq};
+
+    use super::*;
+
+    #[test]
+    fn an_upload_of_staged_records_is_checked_like_any_other() {
+        let state = State::new(ClusterId(1));
+        let brokers = EarlierBrokers::new(&state, BrokerId(1));
+        brokers.doubt_all();
+        let upload = CommandBody::CommitUpload(CommitUpload {
+            author: BrokerAuthor { broker: BrokerId(5), epoch: BrokerEpoch(1) },
+            last_flush: ObjectSeq(0),
+            attempt: Attempt(0),
+            size: 100,
+            batches: Vec::new(),
+        });
+        assert_eq!(brokers.unchecked(&state, &upload), Some(BrokerId(5)));
     }
 }

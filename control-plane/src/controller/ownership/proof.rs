@@ -99,6 +99,7 @@ impl ProofGate {
             | CommandBody::CommitInline(_)
             | CommandBody::CommitMerge(_)
             | CommandBody::CommitMove(_)
+            | CommandBody::CommitUpload(_)
             | CommandBody::CommitOutput(_)
             | CommandBody::CommitIndex(_)
             | CommandBody::ChangeOwned(_)
@@ -149,7 +150,7 @@ impl ProofGate {
             return Box::pin(std::future::ready(Err(error)));
         }
         let inline_bytes = match &command {
-            CommandBody::CommitInline(flush) => Some(flush.record_bytes()),
+            CommandBody::CommitInline(flush) => Some(flush.carried_bytes()),
             _ => None,
         };
         let applied = proposer.propose(command);

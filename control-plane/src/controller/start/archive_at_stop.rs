@@ -208,7 +208,10 @@ impl ArchiveEndWatch<'_> {
                 continue;
             }
             match self.read_archive_end().await {
-                Ok(last) => self.archive.note_reached(last),
+                Ok(end) => {
+                    let whole = self.machine.with(|state| state.whole_up_to(end));
+                    self.archive.note_reached(whole.unwrap_or_default());
+                }
                 Err(error) => drop(self.archive.failure.send_replace(Some(error.to_string()))),
             }
         }

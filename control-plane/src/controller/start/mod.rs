@@ -17,7 +17,8 @@ pub(super) mod open_files;
 #[cfg(test)]
 mod power_loss_tests;
 pub mod restored_files;
-pub(super) mod snapshot_schedule;
+pub(super) mod serve_others;
+mod snapshot_schedule;
 pub(super) mod stale_copy;
 pub(super) mod start_raft;
 pub(super) mod start_stop;

@@ -31,6 +31,7 @@ pub struct OpenedFiles {
     pub last_claim: Option<Claim>,
     /// The last entry of log and state.
     pub last_entry: u64,
+    pub has_journal: bool,
     pub log: RaftLog,
     pub writer: LogWriter,
     pub snapshots: Snapshots,
@@ -69,6 +70,7 @@ pub fn open_files(
     let recovered = recover(files.clone(), &snapshots, identity, options, loaded)?;
     let RecoveredState { state, position, log, newest } = recovered;
     let last_entry = log.ends().1.max(position.last).map_or(0, |id| id.index);
+    let has_journal = directory.has_journal()?;
     let (log, writer) = RaftLog::resume(files, log, metrics, vital)?;
     Ok(OpenedFiles {
         last_claim: directory.last_claim(identity.cluster),
@@ -77,6 +79,7 @@ pub fn open_files(
         state,
         position,
         last_entry,
+        has_journal,
         log,
         writer,
         snapshots,

@@ -31,6 +31,7 @@ use tokio::time::Instant;
 
 use super::founding::find_or_make_identity;
 use super::open_files::{OpenedFiles, open_files};
+use super::serve_others::{open_journal, serve_others};
 use super::start_raft::{elect_only_voter, start_raft};
 use super::tasks::ControllerTasks;
 use crate::archive::bucket_log::BucketLog;
@@ -43,15 +44,15 @@ use crate::controller::leader::leadership::ControllerRole;
 use crate::controller::local::LocalControlPlane;
 use crate::controller::options::ControllerOptions;
 use crate::controller::parts::ControllerParts;
+use crate::controller::staging_control::StagingControl;
 use crate::limits::{
     LOCK_PAUSE, LOCK_WAIT_MAX, READ_INDEX_PAUSE, SNAPSHOT_ASKED_AGAIN, SNAPSHOT_DEADLINE,
 };
 use crate::raft::messages::introduction::Introduction;
-use crate::raft::raft_server::RunningRaft;
 use crate::raft::state_machine_store::AboveLevelMax;
 use crate::raft::{
     LoanReceiver, LogStore, MemberAddress, QuorumService, Raft, RaftProgress, RaftServer,
-    SnapshotReceiver, StateMachine, StateMachineStore,
+    StateMachine, StateMachineStore,
 };
 use crate::raft_log::{LogWriter, RaftLog};
 
@@ -374,7 +375,9 @@ impl OpenedController {
             self;
         let last = AppliedIndex(files.last_entry);
         let OpenedFiles { directory, identity, state, position, log, writer, .. } = files;
-        let OpenedFiles { snapshots, receiver, newest, checkpoint, last_claim, .. } = files;
+        let OpenedFiles {
+            snapshots, receiver, newest, checkpoint, last_claim, has_journal, ..
+        } = files;
         let machine = StateMachine::new(state, position);
         let store = LogStore::new(log.clone(), identity).with_bucket(bucket_log.clone(), &machine);
         let notices = store.notices();
@@ -400,7 +403,11 @@ impl OpenedController {
         let loans = LoanReceiver::new(clock.clone(), log.clone());
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
+        let (journals, journal) =
+            open_journal(&options, (&directory, has_journal), &introduction, random);
         let parts = ControllerParts {
+            staging: StagingControl::new(raft.clone(), machine.clone()),
+            journals,
             raft,
             machine,
             log,
@@ -413,7 +420,8 @@ impl OpenedController {
             notices,
         };
         let quorum = serve_others(&options.raft_server, &parts, introduction, receiver, height);
-        let tasks = ControllerTasks::start(&parts, &options, introduction, (snapshots, filled));
+        let tasks =
+            ControllerTasks::start(&parts, &options, introduction, (snapshots, filled), journal);
         let control = Arc::new(LocalControlPlane::new(&parts, tasks.role(), options.peers.clone()));
         quorum.hand_over_with(Arc::<LocalControlPlane>::downgrade(&control));
         let ControllerParts { raft, machine, log, vital, .. } = parts;
@@ -438,30 +446,6 @@ impl OpenedController {
         }
         Ok(controller)
     }
-}
-
-/// Answers the other controllers from now on. Returns the service for questions and orders about members.
-fn serve_others(
-    server: &RaftServer,
-    parts: &ControllerParts,
-    introduction: Introduction,
-    snapshots: SnapshotReceiver,
-    height: AppliedIndex,
-) -> QuorumService {
-    let ControllerParts { raft, machine, log, clock, vital, loans, .. } = parts.clone();
-    let quorum = QuorumService::new(raft.clone(), vital, clock);
-    let running = RunningRaft {
-        introduction,
-        raft,
-        machine,
-        log,
-        snapshots,
-        quorum: quorum.clone(),
-        loans,
-        height,
-    };
-    server.run(running);
-    quorum
 }
 
 /// Checks that this node knows the cluster's feature level, and the one that the cluster shall get.

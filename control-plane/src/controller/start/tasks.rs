@@ -12,6 +12,7 @@ use crate::controller::leader::leadership::{ControllerRole, Leadership};
 use crate::controller::leader::start_commands::StartCommands;
 use crate::controller::options::ControllerOptions;
 use crate::controller::parts::ControllerParts;
+use crate::flush_journal::JournalWriter;
 use crate::raft::LoanReceiver;
 use crate::raft::messages::introduction::Introduction;
 use crate::snapshot::Snapshots;
@@ -37,6 +38,7 @@ impl ControllerTasks {
         options: &ControllerOptions,
         introduction: Introduction,
         (snapshots, segments_filled): (Snapshots, watch::Receiver<u64>),
+        journal: JournalWriter,
     ) -> Self {
         let ControllerParts { raft, machine, metrics, vital, .. } = parts;
         let commands = StartCommands {
@@ -60,7 +62,10 @@ impl ControllerTasks {
         let (stop, stopping) = watch::channel(false);
         let own = (introduction, parts.bucket.directory.clone());
         let forming = form_group(raft.clone(), options.clone(), own);
+        let applied = machine.clone();
+        let journal = journal.run(move || applied.state(), metrics.clone());
         let others = vec![
+            spawn_until("the journal", journal, stopping.clone(), vital),
             vital.spawn("the snapshot scheduler", schedule.run(stopping.clone())),
             spawn_until("the cluster bootstrap", forming, stopping, vital),
         ];

@@ -239,6 +239,10 @@ impl<S: ControlService> ControlService for BehindLinks<S> {
     ) -> Result<ReplyStream, RpcError> {
         self.service.early_replies(peer, request, until_end).await
     }
+
+    async fn stage(&self, batches: MessageStream) -> Result<ReplyStream, RpcError> {
+        self.service.stage(batches).await
+    }
 }
 
 /// Lets everything in flight arrive.

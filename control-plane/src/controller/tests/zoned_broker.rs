@@ -115,7 +115,13 @@ impl ZonedBroker {
         };
         self.flushes += 1;
         let seq = ObjectSeq(self.flushes - 1);
-        CommitInline { author: self.author, seq, follows, batches: vec![batch] }
+        CommitInline {
+            author: self.author,
+            seq,
+            follows,
+            batches: vec![batch],
+            holders: Vec::new(),
+        }
     }
 }
 

@@ -5,6 +5,9 @@
 //! records wait for the archive. The other one ships a snapshot when the log behind the last one
 //! has become long, or when the archive has to be renewed.
 //!
+//! The archive has an entry only once it also has the commands that end the staging of all extents up to it (I-WHOLE). So each
+//! round first waits for those commands, and ships the entries up to them.
+//!
 //! The task only reads files of this node. While the store is away the entries stay on disk; when the log is
 //! purged meanwhile, the archive continues from the newest snapshot.
 
@@ -34,6 +37,7 @@ use crate::controller::archive_control::{ArchiveControl, ArchiveOptions};
 use crate::controller::ownership::proof::ProofGate;
 use crate::controller::parts::ControllerParts;
 use crate::controller::proposer::TermEnd;
+use crate::controller::staging_control::StagingControl;
 use crate::limits::{
     ARCHIVE_BEHIND_REPORTED, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX, ARCHIVE_RETRY_MIN,
     CALL_DEADLINE,
@@ -41,6 +45,7 @@ use crate::limits::{
 use crate::raft::messages::lease_loan::PiecePlace;
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::{RaftLog, replay_weight};
+use crate::state::State;
 
 /// The task of a term. It begins when the archive does, and ends with the term.
 pub(crate) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended: TermEnd) {
@@ -72,6 +77,7 @@ struct Archiver {
     options: ArchiveOptions,
     control: ArchiveControl,
     gate: ProofGate,
+    staging: StagingControl,
     /// The replicated time of the last snapshot, once it is known.
     renewed: watch::Sender<Option<TimestampMs>>,
     /// The log is shipped up to here, even if it has only ticks: the last piece is never deleted.
@@ -82,7 +88,8 @@ struct Archiver {
 
 impl Archiver {
     fn new(parts: &ControllerParts, gate: &ProofGate, options: ArchiveOptions) -> Self {
-        let ControllerParts { raft, machine, log, metrics, archive: control, .. } = parts.clone();
+        let ControllerParts { raft, machine, log, metrics, archive: control, staging, .. } =
+            parts.clone();
         let (cluster, line, since) =
             machine.with(|state| (state.cluster(), line_of(state), state.applied()));
         let writer = LineWriter { store: options.store.clone(), cluster, line };
@@ -102,6 +109,7 @@ impl Archiver {
             options,
             control,
             gate: gate.clone(),
+            staging,
             renewed,
             forced,
             has_lent_piece: watch::Sender::new(false),
@@ -151,7 +159,9 @@ impl Archiver {
 
     /// Whether the archive lacks more than ticks. `next` is the first entry that it lacks, once that is known.
     fn is_behind(&self, next: Option<u64>) -> bool {
-        next.is_none_or(|next| self.machine.last_non_tick().max(*self.forced.borrow()).0 >= next)
+        let last = self.machine.last_non_tick();
+        next.is_none_or(|next| last.max(*self.forced.borrow()).0 >= next)
+            || *self.control.reached.borrow() < last
     }
 
     /// Ships entries for ever. Returns when somebody else continues the cluster, with that error, or when
@@ -246,7 +256,7 @@ impl Archiver {
         tail: &Mutex<LogTail>,
     ) -> Result<(), ArchiveError> {
         let state = self.machine.state();
-        let AppliedIndex(last) = state.applied();
+        let AppliedIndex(last) = self.until_settled(&state).await?;
         loop {
             let first = match *next {
                 Some(next) => next,
@@ -255,8 +265,11 @@ impl Archiver {
                     None => *next.insert(self.find_end(tail).await?),
                 },
             };
-            self.control.note_reached(AppliedIndex(first.saturating_sub(1)));
+            if let Some(whole) = state.whole_up_to(AppliedIndex(first.saturating_sub(1))) {
+                self.control.note_reached(whole);
+            }
             if first > last {
+                self.control.note_reached(state.applied());
                 self.control.state.send_replace(Some(state));
                 return Ok(());
             }
@@ -277,6 +290,16 @@ impl Archiver {
             tail.pieces += 1;
             tail.bytes += bytes;
         }
+    }
+
+    /// Waits until no extent of a state is staged any more, and returns the last entry that the archive needs for that state.
+    async fn until_settled(&self, state: &State) -> Result<AppliedIndex, ArchiveError> {
+        if state.oldest_staged().is_none() {
+            return Ok(state.applied());
+        }
+        let settled = timeout(CALL_DEADLINE, self.staging.settle(state.applied())).await;
+        settled.map_err(|_| ArchiveError::StillStaged)?;
+        Ok(self.machine.with(State::applied))
     }
 
     /// Lists the archive, and notes its start, its tail and its age.

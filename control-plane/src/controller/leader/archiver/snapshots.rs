@@ -61,7 +61,9 @@ impl Archiver {
         first: u64,
         tail: &Mutex<LogTail>,
     ) -> Result<u64, ArchiveError> {
-        match self.ship_snapshot(AppliedIndex(first), tail).await? {
+        // No piece behind it could give bytes to its staged extents in time.
+        let unstaged = self.machine.with(State::unstaged_since).ok_or(ArchiveError::StillStaged)?;
+        match self.ship_snapshot(unstaged.max(AppliedIndex(first)), tail).await? {
             Some(AppliedIndex(applied)) => Ok(applied + 1),
             None => Err(io::Error::other("waiting for a new snapshot").into()),
         }
@@ -111,7 +113,7 @@ impl Archiver {
     }
 
     /// Archives the newest snapshot of this node, if it has the entry `wanted`, and removes what no restore needs any
-    /// more. Returns the last entry in it. `None`: a new one was asked for.
+    /// more. Returns the last entry in it. `None`: a new one was asked for, or the log is not archived up to its staged extents (I-WHOLE).
     async fn ship_snapshot(
         &self,
         wanted: AppliedIndex,
@@ -123,6 +125,11 @@ impl Archiver {
             self.raft.trigger().snapshot().await.map_err(io::Error::other)?;
             return Ok(None);
         };
+        let applied = file.info().identity.applied;
+        let is_whole = self.machine.with(|state| state.whole_up_to(applied)).is_some();
+        if !is_whole && *self.control.reached.borrow() < applied {
+            return Ok(None);
+        }
         let LineWriter { store, cluster, line } = &self.writer;
         // First: an archive that cannot be listed must not fill up with snapshots.
         let mut listing = ArchiveListing::read(&**store, *cluster).await?;
@@ -144,7 +151,6 @@ impl Archiver {
         }
         written?;
         self.metrics.archive.snapshots.inc();
-        let applied = file.info().identity.applied;
         // The few pieces since the listing do not count.
         *tail.lock() = LogTail {
             snapshot_bytes: file.info().length,
