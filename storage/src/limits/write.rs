@@ -223,3 +223,24 @@ const _: () = assert!(
     UPLOADS_DEFAULT * OBJECT_BYTES_DEFAULT <= BUDGET_BYTES_DEFAULT,
     "all upload slots can be filled"
 );
+
+// ---- Staging -----------------------------------------------------------------------------------
+
+/// Staged batches are uploaded after this time without a call of the leader.
+pub const STAGED_AGE_MAX: Duration = Duration::from_millis(1_500);
+
+/// No flush is staged while so many uploads of staged batches are unfinished.
+pub const STAGED_UPLOADS_MAX: usize = 16;
+
+/// The archive waits for the uploads of staged batches before its own PUT. With slower ones, it would soon be so far behind
+/// that flushes are declined.
+pub const STAGED_UPLOAD_SLOW: Duration = Duration::from_millis(450);
+
+/// After so many slow or failed uploads in a row, flushes go into the Raft log for [`STAGING_PAUSE`].
+pub const STAGED_UPLOADS_SLOW_MAX: u32 = 3;
+
+/// See [`STAGED_UPLOADS_SLOW_MAX`].
+pub const STAGING_PAUSE: Duration = Duration::from_secs(10);
+
+/// The commit of an upload is repeated for this time. The leader has put its batches into the log by then.
+pub const STAGED_COMMIT_TIME_MAX: Duration = Duration::from_secs(10);

@@ -58,6 +58,7 @@ impl LoadedObjects {
             ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
                 Some(LoadedExtent::Inline(bytes))
             }
+            ExtentBytes::Staged(_) => None,
         }
     }
 

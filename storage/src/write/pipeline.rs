@@ -3,8 +3,9 @@
 //! No time of its own, no I/O, no task. [`WriterLoop`](super::task::WriterLoop) drives the steps
 //! with real uploads and calls, the simulation with its own.
 
-use ottla_control_api::CallError;
+use ottla_control_api::{CallError, StagedFlush};
 use ottla_format::command::{CommitInline, ObjectOutcome};
+use ottla_format::feature_level::{COMMAND_WINDOW_FROM, JOURNALS_FROM};
 use ottla_model::{BrokerAuthor, ObjectSeq};
 use tokio::time::Instant;
 
@@ -13,6 +14,7 @@ use super::buffer::{Buffer, PendingBatch};
 use super::commit::{AbandonedObject, CommandId, Committer, ObjectCommand};
 use super::failed_producers::SharedFailedProducers;
 use super::inline::flush::InlineCommitter;
+use super::inline::queue::QueuedBatch;
 use super::order::OrderKey;
 use super::progress::CommitProgress;
 use super::ticket::{AppendError, OutcomeSender};
@@ -86,6 +88,27 @@ impl CommitPipeline {
         let (batches, has_buffered) = self.accumulator.lock().seal_inline(must_wait);
         self.inline.seal(batches);
         has_buffered
+    }
+
+    /// The number of the next inline flush.
+    pub(crate) fn next_flush(&self) -> ObjectSeq {
+        self.inline.next_seq()
+    }
+
+    /// See [`InlineCommitter::begin_staging`].
+    pub(crate) fn begin_staging(
+        &mut self,
+        is_worth: impl FnOnce(&[QueuedBatch]) -> bool,
+    ) -> Option<CommitInline> {
+        // The window and the journals come with the same feature level.
+        const _: () = assert!(COMMAND_WINDOW_FROM.0 == JOURNALS_FROM.0);
+        let has_journals = self.accumulator.lock().inline_window > 1;
+        self.inline.begin_staging(|batches| has_journals && is_worth(batches))
+    }
+
+    /// See [`InlineCommitter::end_staging`].
+    pub(crate) fn end_staging(&mut self, seq: ObjectSeq, staged: Option<StagedFlush>) {
+        self.inline.end_staging(seq, staged);
     }
 
     /// Keeps expired batches out of the next commands. Precedes the seal of a flush, and every hand-over.

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 
 use super::buffer::PendingBatch;
+use super::inline::staged_uploads::CommittedBatch;
 use super::ticket::{AppendError, AppendResult};
 use ottla_format::command::{BatchOutcome, BatchRefusal};
 
@@ -40,6 +41,8 @@ pub(crate) struct CommitProgress {
     pub dropped_bytes: usize,
     /// Bytes of the inline flush that was committed now.
     pub inline_bytes: usize,
+    /// The stored batches of that flush, if it was staged.
+    pub staged: Vec<CommittedBatch>,
     /// The inline flush was declined now.
     pub is_declined: bool,
     /// The outcomes that were sent.

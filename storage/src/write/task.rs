@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use ottla_control_api::{BackOff, CallError, CallFuture, ObjectCommits};
+use ottla_control_api::{BackOff, CallError, CallFuture, FlushStager, ObjectCommits, StagedFlush};
 use ottla_format::command::ObjectOutcome;
 use ottla_model::ObjectSeq;
 use ottla_telemetry::Metrics;
@@ -21,6 +21,9 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use super::commit::{CommandId, ObjectCommand};
+use super::inline::queue::QueuedBatch;
+use super::inline::staged_uploads::StagedUploads;
+use super::inline::staging_policy::StagingPolicy;
 use super::options::{WriteOptions, WriteParts};
 use super::pipeline::CommitPipeline;
 use super::progress::{CommitProgress, CommitTimes, OutcomeCounts, WriterEnd};
@@ -37,6 +40,22 @@ use crate::limits::{
 enum CommitReply {
     Objects(CommandId, Result<Vec<ObjectOutcome>, CallError>),
     Inline(ObjectSeq, Result<ObjectOutcome, CallError>),
+    /// That of the holders of a flush.
+    Staged(ObjectSeq, Option<StagedFlush>),
+}
+
+/// The writer's part in the staging of flushes.
+struct Staging {
+    /// `None` with a control plane that has no journals.
+    journals: Option<(StagingPolicy, Arc<dyn FlushStager>)>,
+    uploads: StagedUploads,
+}
+
+/// One for each route.
+#[derive(Default)]
+struct StallDetectors {
+    objects: StallDetector,
+    inline: StallDetector,
 }
 
 struct RunningUpload {
@@ -58,6 +77,8 @@ struct WriterMetrics {
     inline_bytes: Counter,
     inline_committed: Counter,
     inline_declined: Counter,
+    staged_bytes: Counter,
+    staging_failures: Counter,
     /// In the order of [`OutcomeCounts::LABELS`].
     outcomes: [Counter; 5],
 }
@@ -71,13 +92,13 @@ pub(super) struct WriterLoop {
     uploader: Arc<Uploader>,
     seal_policy: SealPolicy,
     pipeline: CommitPipeline,
+    staging: Staging,
     uploads: JoinSet<(ObjectSeq, Option<UploadedObject>)>,
     uploading: BTreeMap<Id, RunningUpload>,
     calls: FuturesUnordered<BoxFuture<'static, CommitReply>>,
     back_off: BackOff,
     paused_until: Option<Instant>,
-    object_stall: StallDetector,
-    inline_stall: StallDetector,
+    stalls: StallDetectors,
     /// The session was overdue at the last step, or the writer was stalled.
     was_blocked: bool,
 }
@@ -97,6 +118,8 @@ impl WriterMetrics {
             inline_bytes: inline.route_bytes.with(["inline"]),
             inline_committed: inline.flushes.with(["committed"]),
             inline_declined: inline.flushes.with(["declined"]),
+            staged_bytes: inline.staged_bytes.clone(),
+            staging_failures: inline.staging_failures.clone(),
             outcomes: OutcomeCounts::LABELS.map(|label| produce.batches.with([label])),
         }
     }
@@ -110,7 +133,7 @@ impl WriterLoop {
         status: watch::Sender<WriterStatus>,
     ) -> Self {
         let WriteParts { cluster, author, nonce, store, control, written, random, metrics } = parts;
-        let uploader = Uploader {
+        let uploader = Arc::new(Uploader {
             store,
             cluster,
             author,
@@ -120,28 +143,35 @@ impl WriterLoop {
             time_max: options.upload_time_max,
             pace: Mutex::new(UploadPace::new(options.uploads_max)),
             metrics: UploadMetrics::new(&metrics),
-        };
+        });
         let seal = SealOptions {
             size_max: options.size_max,
             rate: options.put_rate,
             burst: options.put_burst,
             interval_min: options.seal_interval_min,
         };
+        let with_policy = |stager: Arc<dyn FlushStager>| {
+            (StagingPolicy::new(stager.rate_min(), Instant::now()), stager)
+        };
+        let staging = Staging {
+            journals: control.flush_stager().map(with_policy),
+            uploads: StagedUploads::new(uploader.clone(), control.clone(), options.size_max),
+        };
         Self {
             pipeline: CommitPipeline::new(author, inner.accumulator.clone(), inner.failed.clone()),
+            staging,
             inner,
             control,
             metrics: WriterMetrics::new(&metrics),
             status,
-            uploader: Arc::new(uploader),
+            uploader,
             seal_policy: SealPolicy::new(seal, Instant::now()),
             uploads: JoinSet::new(),
             uploading: BTreeMap::new(),
             calls: FuturesUnordered::new(),
             back_off: BackOff::new(random),
             paused_until: None,
-            object_stall: StallDetector::default(),
-            inline_stall: StallDetector::default(),
+            stalls: StallDetectors::default(),
             was_blocked: false,
         }
     }
@@ -153,10 +183,11 @@ impl WriterLoop {
             self.give_up_when_stale();
             let now = Instant::now();
             self.drop_expired(now);
-            if self.pipeline.seal_inline() {
+            if self.seal_inline(now) {
                 wake_at = self.seal_due_buffers();
             }
             self.hand_over_commands(now);
+            self.upload_staged(now);
             self.report_drained();
             let wake_at = [wake_at, self.paused_until].into_iter().flatten().min();
             let awaits_control = !self.calls.is_empty() || self.paused_until.is_some();
@@ -166,6 +197,7 @@ impl WriterLoop {
                 _ = &mut stopped => break,
                 Some(reply) = self.calls.next() => self.apply_reply(reply),
                 Some(ended) = self.uploads.join_next_with_id() => self.upload_ended(ended),
+                () = self.staging.uploads.changed() => {}
                 () = self.inner.wake.notified() => {}
                 () = self.inner.budget.first_waiter() => {}
                 () = sleep_until(wake_at), if wake_at.is_some() => {}
@@ -195,6 +227,31 @@ impl WriterLoop {
                 SealDecision::Wait => return None,
             }
         }
+    }
+
+    /// Seals the next inline flush, and stages it if that is worth it. Returns whether batches went into a buffer instead.
+    fn seal_inline(&mut self, now: Instant) -> bool {
+        let seq = self.pipeline.next_flush();
+        let has_buffered = self.pipeline.seal_inline();
+        let Some((policy, stager)) =
+            self.staging.journals.as_mut().filter(|_| self.pipeline.next_flush() > seq)
+        else {
+            return has_buffered;
+        };
+        let is_worth = |batches: &[QueuedBatch]| {
+            policy.stages(batches, now) && self.staging.uploads.keeps_up(now) && stager.is_ready()
+        };
+        if let Some(flush) = self.pipeline.begin_staging(is_worth) {
+            let staging = stager.stage(&flush);
+            self.calls.push(Box::pin(async move { CommitReply::Staged(seq, staging.await) }));
+        }
+        has_buffered
+    }
+
+    fn upload_staged(&mut self, now: Instant) {
+        let is_urgent =
+            || self.inner.budget.has_waiters() || self.inner.accumulator.lock().is_draining;
+        self.staging.uploads.start_due(self.pipeline.inline_frontier(), is_urgent, now);
     }
 
     fn seal_facts(&self) -> SealFacts {
@@ -319,17 +376,25 @@ impl WriterLoop {
         let progress = match reply {
             CommitReply::Objects(id, reply) => {
                 let progress = self.pipeline.apply_reply(id, reply, now);
-                self.object_stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
+                self.stalls.objects.note_reply(self.pipeline.frontier(), progress.call_failed, now);
                 progress
             }
             CommitReply::Inline(seq, reply) => {
-                let progress = self.pipeline.apply_inline_reply(seq, reply, now);
+                let mut progress = self.pipeline.apply_inline_reply(seq, reply, now);
+                if !progress.staged.is_empty() {
+                    self.metrics.staged_bytes.add(progress.inline_bytes as u64);
+                    self.staging.uploads.add(std::mem::take(&mut progress.staged), now);
+                }
                 let frontier = self.pipeline.inline_frontier();
-                self.inline_stall.note_reply(frontier, progress.call_failed, now);
+                self.stalls.inline.note_reply(frontier, progress.call_failed, now);
                 progress
             }
+            CommitReply::Staged(seq, staged) => {
+                self.metrics.staging_failures.add(staged.is_none().into());
+                return self.pipeline.end_staging(seq, staged);
+            }
         };
-        let is_stalled = self.object_stall.is_stalled(now) || self.inline_stall.is_stalled(now);
+        let is_stalled = self.stalls.objects.is_stalled(now) || self.stalls.inline.is_stalled(now);
         // The replies that arrive after the end say nothing. A successor inherits the stall.
         if *self.status.borrow() == WriterStatus::Running {
             self.set_stalled(is_stalled);
@@ -371,6 +436,7 @@ impl WriterLoop {
         self.inner.buffered.sub((progress.dropped_bytes + progress.inline_bytes) as i64);
         let Some(end) = progress.end else { return };
         self.uploads.abort_all();
+        self.staging.uploads.abandon();
         if end == WriterEnd::Fenced {
             tracing::warn!("this broker is fenced; it writes nothing more under this broker epoch");
             self.status.send_replace(WriterStatus::Fenced);
@@ -378,7 +444,7 @@ impl WriterLoop {
     }
 
     fn report_drained(&self) {
-        if !self.pipeline.is_idle() {
+        if !self.pipeline.is_idle() || !self.staging.uploads.is_idle() {
             return;
         }
         let is_drained = {

@@ -12,16 +12,19 @@
 //! 3. **Decline together.** The state machine declines the successors of a declined flush, as long as they say that they
 //!    follow an unfinished one. So a declined flush stays unfinished until all behind it are decided. Their batches then go
 //!    into an object together.
+//! 4. **Stage first.** A flush that is being staged is not sent before its holders have answered, nor is a later one. With
+//!    all receipts it is sent as a reference, and otherwise with its bytes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ottla_control_api::{CallError, CallErrorKind};
-use ottla_format::command::{BatchOutcome, CommitInline, InlineBatch, ObjectOutcome};
+use ottla_control_api::{CallError, CallErrorKind, StagedFlush};
+use ottla_format::command::{BatchBytes, BatchOutcome, CommitInline, InlineBatch, ObjectOutcome};
 use ottla_format::limits::COMMAND_WINDOW;
 use ottla_model::{BrokerAuthor, ObjectSeq};
 
 use super::queue::QueuedBatch;
+use super::staged_uploads::CommittedBatch;
 use crate::limits::INLINE_QUEUE_BYTES_MAX;
 use crate::write::buffer::PendingBatch;
 use crate::write::expiry::Expiry;
@@ -31,6 +34,8 @@ use crate::write::ticket::AppendError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FlushStage {
+    /// Its batches are on their way to the journals.
+    Staging,
     /// It is to be handed over.
     Ready,
     InFlight,
@@ -47,6 +52,8 @@ struct Flush {
     stage: FlushStage,
     /// A call has ended without a decision.
     is_repeated: bool,
+    /// `Some`: the journals have its batches.
+    staged: Option<StagedFlush>,
 }
 
 /// See the module.
@@ -77,7 +84,11 @@ impl InlineCommitter {
     /// Whether a flush with batches of this [cost](inline_cost) may be sealed (rule 1).
     pub(crate) fn has_room(&self, window: usize, cost: usize) -> bool {
         let is_smooth = |flush: &Flush| {
-            !flush.is_repeated && matches!(flush.stage, FlushStage::InFlight | FlushStage::Decided)
+            !flush.is_repeated
+                && matches!(
+                    flush.stage,
+                    FlushStage::Staging | FlushStage::InFlight | FlushStage::Decided
+                )
         };
         let held = || self.queued().map(|batch| inline_cost(batch.length())).sum::<usize>();
         self.is_idle()
@@ -102,24 +113,73 @@ impl InlineCommitter {
         }
         let unfinished = self.flushes.len();
         assert!(unfinished < COMMAND_WINDOW, "I-BOUND: {unfinished} inline flushes are unfinished");
-        self.flushes.push_back(Flush { batches, stage: FlushStage::Ready, is_repeated: false });
+        self.flushes.push_back(Flush::new(batches));
+    }
+
+    /// The number of the next flush.
+    pub(crate) fn next_seq(&self) -> ObjectSeq {
+        ObjectSeq(self.frontier.0 + self.flushes.len() as u64)
+    }
+
+    /// Begins to stage the flush that was just sealed, if its batches are worth it. Returns it with its bytes.
+    pub(crate) fn begin_staging(
+        &mut self,
+        is_worth: impl FnOnce(&[QueuedBatch]) -> bool,
+    ) -> Option<CommitInline> {
+        let flush = self.flushes.back_mut().filter(|flush| is_worth(&flush.batches))?;
+        assert_eq!(flush.stage, FlushStage::Ready, "I-SAME: a flush is staged before it is sent");
+        flush.stage = FlushStage::Staging;
+        Some(self.command(self.flushes.len() - 1))
+    }
+
+    /// The holders of a flush have answered. `None`: not all of them have its batches.
+    pub(crate) fn end_staging(&mut self, seq: ObjectSeq, staged: Option<StagedFlush>) {
+        let place =
+            seq.0.checked_sub(self.frontier.0).and_then(|place| usize::try_from(place).ok());
+        let flush = place.and_then(|place| self.flushes.get_mut(place));
+        if let Some(flush) = flush.filter(|flush| flush.stage == FlushStage::Staging) {
+            flush.stage = FlushStage::Ready;
+            flush.staged = staged;
+        }
+    }
+
+    fn command(&self, place: usize) -> CommitInline {
+        let Flush { batches, staged, .. } = &self.flushes[place];
+        let checksum = |at: usize| staged.as_ref().map(|staged| staged.checksums[at]);
+        CommitInline {
+            batches: batches
+                .iter()
+                .enumerate()
+                .map(|(at, batch)| inline_batch(batch, checksum(at)))
+                .collect(),
+            holders: staged.as_ref().map(|staged| staged.holders.clone()).unwrap_or_default(),
+            ..self.empty_command(place)
+        }
+    }
+
+    fn empty_command(&self, place: usize) -> CommitInline {
+        let seq = ObjectSeq(self.frontier.0 + place as u64);
+        CommitInline {
+            author: self.author,
+            seq,
+            follows: place as u8,
+            batches: Vec::new(),
+            holders: Vec::new(),
+        }
     }
 
     /// The next command to hand over. A flush with an expired batch is sent without its batches: only the state machine can
     /// decline it, because an earlier send may be stored.
     pub(crate) fn next_command(&mut self, expiry: impl FnOnce() -> Expiry) -> Option<CommitInline> {
-        let place = self.flushes.iter().position(|flush| flush.stage == FlushStage::Ready)?;
+        let mut sendable =
+            self.flushes.iter().take_while(|flush| flush.stage != FlushStage::Staging);
+        let place = sendable.position(|flush| flush.stage == FlushStage::Ready)?;
         self.resume_successor(place);
         let flush = &mut self.flushes[place];
         flush.stage = FlushStage::InFlight;
         let expiry = expiry();
         let has_expired = flush.batches.iter().any(|batch| expiry.covers(&batch.pending));
-        let batches = match has_expired {
-            true => Vec::new(),
-            false => flush.batches.iter().map(inline_batch).collect(),
-        };
-        let seq = ObjectSeq(self.frontier.0 + place as u64);
-        Some(CommitInline { author: self.author, seq, follows: place as u8, batches })
+        Some(if has_expired { self.empty_command(place) } else { self.command(place) })
     }
 
     /// Applies the reply to a flush. The outcomes of committed batches are sent here. Returns the reason if the reply ends
@@ -139,7 +199,7 @@ impl InlineCommitter {
         flush.stage = FlushStage::Ready;
         match reply {
             Ok(ObjectOutcome::Committed(outcomes)) if outcomes.len() == flush.batches.len() => {
-                flush.send_outcomes(&outcomes, progress);
+                flush.send_outcomes(seq, &outcomes, progress);
             }
             Ok(ObjectOutcome::Abandoned) => flush.stage = FlushStage::Declined,
             Ok(ObjectOutcome::NotYet { .. }) if has_open_predecessor => {
@@ -172,7 +232,7 @@ impl InlineCommitter {
         if self.is_idle() || !self.flushes.iter().all(Flush::is_known) {
             return None;
         }
-        self.frontier = ObjectSeq(self.frontier.0 + self.flushes.len() as u64);
+        self.frontier = self.next_seq();
         Some(self.flushes.drain(..).flat_map(|flush| flush.batches).collect())
     }
 
@@ -181,7 +241,9 @@ impl InlineCommitter {
         for flush in &mut self.flushes {
             match flush.stage {
                 FlushStage::InFlight | FlushStage::Decided => {}
-                FlushStage::Ready | FlushStage::Deferred => flush.lose(progress),
+                FlushStage::Staging | FlushStage::Ready | FlushStage::Deferred => {
+                    flush.lose(progress)
+                }
                 FlushStage::Declined => flush.fail(end.error(), progress),
             }
         }
@@ -211,12 +273,21 @@ impl InlineCommitter {
 }
 
 impl Flush {
+    fn new(batches: Vec<QueuedBatch>) -> Self {
+        Self { batches, stage: FlushStage::Ready, is_repeated: false, staged: None }
+    }
+
     /// Whether no further reply is needed.
     fn is_known(&self) -> bool {
         matches!(self.stage, FlushStage::Declined | FlushStage::Decided)
     }
 
-    fn send_outcomes(&mut self, outcomes: &[BatchOutcome], progress: &mut CommitProgress) {
+    fn send_outcomes(
+        &mut self,
+        seq: ObjectSeq,
+        outcomes: &[BatchOutcome],
+        progress: &mut CommitProgress,
+    ) {
         self.stage = FlushStage::Decided;
         for (batch, outcome) in self.batches.drain(..).zip(outcomes) {
             let length = batch.length();
@@ -224,6 +295,14 @@ impl Flush {
             if let Some(sender) = batch.pending.sender {
                 progress.outcomes.add(&Ok(*outcome));
                 sender.send_inline(*outcome, length);
+            }
+            if let (BatchOutcome::Appended { base_offset, .. }, Some(_)) = (*outcome, &self.staged)
+            {
+                progress.staged.push(CommittedBatch {
+                    flush: seq,
+                    base_offset,
+                    payload: batch.payload,
+                });
             }
         }
     }
@@ -241,15 +320,22 @@ impl Flush {
     }
 }
 
-fn inline_batch(QueuedBatch { payload, pending, .. }: &QueuedBatch) -> InlineBatch {
+/// With a checksum, the batch is staged.
+fn inline_batch(
+    QueuedBatch { payload, pending, .. }: &QueuedBatch,
+    checksum: Option<u32>,
+) -> InlineBatch {
     InlineBatch {
         partition: pending.partition,
         last_offset_delta: pending.last_offset_delta,
         max_timestamp: pending.max_timestamp,
         producer: pending.producer,
         transaction: pending.transaction,
-        // A copy: a slice would keep the whole request in a controller of this process.
-        bytes: Arc::from(&payload.bytes[..]),
+        bytes: match checksum {
+            Some(checksum) => BatchBytes::Staged { length: pending.length, checksum },
+            // A copy: a slice would keep the whole request in a controller of this process.
+            None => BatchBytes::Carried(Arc::from(&payload.bytes[..])),
+        },
     }
 }
 
@@ -288,9 +374,7 @@ mod tests {
         for seed in 0..2_000 {
             let random = Random::seeded(seed);
             let mut committer = InlineCommitter::new(AUTHOR);
-            let ready =
-                || Flush { batches: Vec::new(), stage: FlushStage::Ready, is_repeated: false };
-            committer.flushes.resize_with(COMMAND_WINDOW, ready);
+            committer.flushes.resize_with(COMMAND_WINDOW, || Flush::new(Vec::new()));
             let mut decided = Vec::new();
             let mut replies = Vec::new();
             while !committer.is_idle() {

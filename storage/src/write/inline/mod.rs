@@ -1,4 +1,5 @@
-//! The inline route: batches wait in a [`queue`], and are committed with their bytes in a [`flush`].
+//! The inline route: batches wait in a [`queue`], and are committed with their bytes in a [`flush`]. A busy broker
+//! stages the bytes in journals instead ([`staging_policy`]), and then uploads them itself ([`staged_uploads`]).
 //!
 //! # Order
 //!
@@ -13,3 +14,5 @@
 
 pub(super) mod flush;
 pub(super) mod queue;
+pub(super) mod staged_uploads;
+pub(super) mod staging_policy;

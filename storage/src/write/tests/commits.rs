@@ -42,6 +42,22 @@ impl ObjectCommits for BreakingStream {
         self.control.commit_inline(command)
     }
 
+    fn flush_stager(&self) -> Option<Arc<dyn ottla_control_api::FlushStager>> {
+        None
+    }
+
+    fn await_upload_call(
+        &self,
+        author: ottla_model::BrokerAuthor,
+        first: ottla_model::ObjectSeq,
+    ) -> BoxFuture<'_, Result<Option<ottla_model::ObjectSeq>, CallError>> {
+        self.control.await_upload_call(author, first)
+    }
+
+    fn commit_upload(&self, command: ottla_format::command::CommitUpload) -> CallFuture<()> {
+        self.control.commit_upload(command)
+    }
+
     fn find_producers(
         &self,
         producers: Vec<(PartitionId, ProducerId)>,
