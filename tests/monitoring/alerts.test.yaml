@@ -183,6 +183,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="staged_records_lost"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaStagedRecordsLost, eval_time: 10m}
+      - alertname: OttlaStagedRecordsLost
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: staged_records_lost}
+            exp_annotations:
+              summary: Acknowledged records were in no controller's journal.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#staged_records_lost
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_fault_active{job="a", kind="archive_behind"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaBucketUnsafe, eval_time: 14m}

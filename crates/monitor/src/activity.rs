@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::client_failure::ClientFailure;
 
 /// The metrics in an activity: each with its key there, and the label whose value follows the key after a dot.
-const SAMPLED: [(&str, &str, &str); 14] = [
+const SAMPLED: [(&str, &str, &str); 18] = [
     ("ottla_objectstore_requests_total", "store", "op"),
     ("ottla_objectstore_retries_total", "store_retries", ""),
     ("ottla_kafka_received_bytes_total", "client_bytes", "locality"),
@@ -25,6 +25,10 @@ const SAMPLED: [(&str, &str, &str); 14] = [
     ("ottla_raft_fsync_seconds", "fsync", ""),
     ("ottla_state_usage_ratio", "state_usage", ""),
     ("ottla_inline_backlog_seconds", "inline_backlog", ""),
+    ("ottla_inline_staged_bytes_total", "staged", ""),
+    ("ottla_journal_pulled_bytes_total", "pulled", ""),
+    ("ottla_journal_failing", "journal_failing", ""),
+    ("ottla_journal_last_loss_timestamp_seconds", "staged_loss", ""),
     ("ottla_merge_skipped_objects", "skipped_objects", ""),
     ("ottla_canary_consecutive_failures", "canary_failures", ""),
     ("ottla_sweep_failures_total", "delete_failures", ""),

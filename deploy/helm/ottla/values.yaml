@@ -71,7 +71,7 @@ controllers:
   # @schema {"minimum": 0}
   minReadySeconds: 2
   storage:
-    # Size of each volume. Kubernetes refuses a change after the install.
+    # Size of each volume, for a Raft log and a journal of up to 2 GiB each, and two snapshots. Kubernetes refuses a change after the install.
     # @schema {"pattern": "^[0-9]+(\\.[0-9]+)?[MGT]i?$"}
     size: "10Gi"
     # Empty: the default class.

@@ -13,7 +13,7 @@ use crate::inspection::ObservedPart;
 use crate::observer::NamespaceFigures;
 
 /// The metrics of a node's usage, by the beginning of their names.
-const USAGE_METRICS: [&str; 10] = [
+const USAGE_METRICS: [&str; 13] = [
     "process_start_time_seconds",
     "ottla_node_info",
     "ottla_objectstore_requests_total",
@@ -24,6 +24,9 @@ const USAGE_METRICS: [&str; 10] = [
     "ottla_kafka_sent_bytes_total",
     "ottla_kafka_received_bytes_total",
     "ottla_produce_route_bytes_total",
+    "ottla_inline_staged_bytes_total",
+    "ottla_journal_pulled_bytes_total",
+    "ottla_journal_unstaged_bytes_total",
 ];
 
 /// The usage of all nodes.

@@ -377,6 +377,8 @@ fn each_check_finds_its_case_and_no_other() {
     for (key, value, id) in [
         ("state_usage", 0.8, "metadata_memory"),
         ("inline_backlog", 60.0, "moves_behind"),
+        ("journal_failing", 1.0, "journal_failing"),
+        ("staged_loss", 1.0, "staged_records_lost"),
         ("canary_failures", 2.0, "canary_failing"),
         ("store_retries", 5.0, "store_errors"),
         ("skipped_objects", 1.0, "objects_unreadable"),
@@ -400,6 +402,10 @@ fn each_check_finds_its_case_and_no_other() {
         ["inline_budget_exhausted $129"]
     );
     assert_eq!(found(&[], |node, _| write_inline(node, 1e7)), ["costly_producers $1158"]);
+    assert_eq!(
+        found(&[("route.inline", 1e7), ("staged", 1e7)], |node, _| write_inline(node, 1e7)),
+        ["costly_producers $353"]
+    );
     assert_eq!(found(&[], |node, _| write_inline(node, 5e5)), none, "its PUTs would cost as much");
     assert_eq!(
         found(&[], |node, _| node.latencies =

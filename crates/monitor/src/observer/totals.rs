@@ -87,8 +87,13 @@ impl Observation {
         }
     }
 
+    /// The dollars a month for inline bytes that are staged as often as the cluster's are now.
     pub(super) fn inline_cost(&self, bytes_per_second: f64) -> f64 {
-        prices::of_rate("cross-zone", bytes_per_second * self.inline_crossings)
+        let staged = self.total("staged");
+        let inline = self.total("route.inline").max(staged);
+        let crossed = staged + self.total("pulled") + (inline - staged) * self.inline_crossings;
+        let crossings = if staged > 0.0 { crossed / inline } else { self.inline_crossings };
+        prices::of_rate("cross-zone", bytes_per_second * crossings)
     }
 
     fn storage_cost(&self) -> f64 {

@@ -26,6 +26,8 @@ use crate::error::OperationError;
 pub const CURRENCY: &str = "USD";
 /// The cause of the traffic of the inline route.
 const INLINE: &str = "inline records";
+/// The same for its part that is staged, which crosses once.
+const STAGED: &str = "staged records";
 /// The beginning of the cause of a topic's storage, before its stored name.
 const TOPIC_CAUSE: &str = "topic ";
 /// The same for the files of an Iceberg table.
@@ -184,6 +186,11 @@ fn counted<'a>(nodes: impl Iterator<Item = &'a NodeCounters>) -> Vec<CostLine> {
                 amount * MONTH_SECONDS / window.as_secs_f64();
         }
     }
+    // The bytes of the inline route include the staged ones.
+    let staged = monthly.get(&("cross-zone", STAGED.to_owned())).copied().unwrap_or_default();
+    monthly
+        .entry(("cross-zone", INLINE.to_owned()))
+        .and_modify(|inline| *inline = (*inline - staged).max(0.0));
     let line = |((item, cause), per_month)| CostLine { item, cause, per_month, cost: 0.0 };
     monthly.into_iter().map(line).collect()
 }
@@ -301,6 +308,15 @@ impl<'a> Sample<'a> {
             {
                 Some(("cross-zone", INLINE.to_owned(), self.value / GIB))
             }
+            "ottla_journal_unstaged_bytes_total" if self.value > 0.0 => {
+                Some(("cross-zone", INLINE.to_owned(), self.value / GIB))
+            }
+            "ottla_inline_staged_bytes_total" if self.value > 0.0 => {
+                Some(("cross-zone", STAGED.to_owned(), self.value / GIB))
+            }
+            "ottla_journal_pulled_bytes_total" if self.value > 0.0 => {
+                Some(("cross-zone", "staged records for a third zone".to_owned(), self.value / GIB))
+            }
             _ => None,
         }
     }
@@ -349,6 +365,17 @@ mod tests {
             ["1", "0", "1e15"].map(read),
             [None, Some(NoRates::NoStartTime), Some(NoRates::ClockAhead)]
         );
+    }
+
+    #[test]
+    fn staged_records_do_not_count_among_the_other_inline_ones() {
+        let text = "ottla_produce_route_bytes_total{route=\"inline\"} 3221225472\n\
+                    ottla_inline_staged_bytes_total 2147483648";
+        let node = NodeCounters { window: Duration::from_secs(30 * 86_400), text: text.to_owned() };
+        let lines = counted([&node].into_iter());
+        let amounts: Vec<_> =
+            lines.iter().map(|line| (line.cause.as_str(), line.per_month)).collect();
+        assert_eq!(amounts, [(INLINE, 1.0), (STAGED, 2.0)]);
     }
 
     #[test]

@@ -102,6 +102,7 @@ pub(super) async fn move_inline(
 ) -> Result<(), OperationError> {
     progress::begin("moving inline records");
     let control = &*access.control;
+    control.settle_staged().await?;
     let acquire =
         async || Ok(MergeLease::acquire_of(JobId::MOVE, control, author, &access.random).await?);
     let mut lease = take_lease(access, JobId::MOVE, acquire).await?;

@@ -8,7 +8,8 @@ use ottla_config::Config;
 use ottla_env::Random;
 use ottla_format::codec::DecodeError;
 use ottla_format::object::{ExtentIndex, ObjectHeader, Run, decode_object};
-use ottla_model::{ObjectName, ObjectOrigin};
+use ottla_format::staged::last_flush_in;
+use ottla_model::{Attempt, ObjectName, ObjectOrigin};
 use ottla_node::{OptionsError, object_store};
 use ottla_object_io::{
     ClaimError, OpenError, Store, StoreError, StoreOptions, bucket_cluster, keys, listed_size,
@@ -156,7 +157,12 @@ impl ObjectReport {
     fn new(header: &ObjectHeader, bytes: usize, runs: &[Run]) -> Self {
         let written_by = match header.origin {
             ObjectOrigin::Wal { author, seq, .. } => {
-                format!("broker {}, epoch {}, its object {seq}", author.broker, author.epoch)
+                let name = ObjectName { origin: header.origin, attempt: Attempt(0) };
+                let object = match last_flush_in(&name) {
+                    Some(last) => format!("staged records up to flush {last}"),
+                    None => format!("object {seq}"),
+                };
+                format!("broker {}, epoch {}, its {object}", author.broker, author.epoch)
             }
             ObjectOrigin::Merged { nonce, output, .. } => {
                 format!("a merge, lease {nonce}, its object {output}")

@@ -16,6 +16,7 @@ use ottla_archive::{ArchivedState, newest_claim};
 use ottla_control_api::ObjectStanding;
 use ottla_control_plane::state::State;
 use ottla_format::object::decode_object;
+use ottla_format::staged::last_flush_in;
 use ottla_model::{
     AppliedIndex, ObjectName, ObjectOrigin, Offset, PartitionId, PartitionIndex, TimestampMs,
 };
@@ -34,6 +35,9 @@ const NAMED_MAX: usize = 20;
 
 /// Merged objects that are read. The oldest ones come first, because the sweep deletes their inputs first.
 const MERGED_READ_MAX: usize = 4;
+
+/// An upload with records beyond the archived state is at most so much older than the last piece, in milliseconds.
+const LAST_UPLOADS_MS: i64 = 10_000;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -157,14 +161,24 @@ async fn count_unplaced(
             }
         }
     }
-    for object in late_objects_in(archived, listed) {
-        for entry in object.attempts.iter().filter_map(|at| listed.get(&object.name(*at))) {
-            if unplaced.is_empty() {
-                return Ok(0);
-            }
-            for (partition, _, content) in batches_in(store, entry).await? {
-                unplaced.remove(&(partition, content));
-            }
+    let late_objects = late_objects_in(archived, listed);
+    let attempts =
+        late_objects.iter().flat_map(|object| object.attempts.iter().map(|at| object.name(*at)));
+    let mut of_brokers: Vec<&ListedObject> =
+        attempts.filter_map(|name| listed.get(&name)).collect();
+    // The last staged records are lost like all inline ones, although a merge may have read their uploads.
+    let is_last_upload = |name: &ObjectName, entry: &ListedObject| {
+        last_flush_in(name).is_some() && entry.modified_ms >= archived.written.0 - LAST_UPLOADS_MS
+    };
+    of_brokers.extend(
+        listed.iter().filter(|(name, entry)| is_last_upload(name, entry)).map(|(_, entry)| entry),
+    );
+    for entry in of_brokers {
+        if unplaced.is_empty() {
+            return Ok(0);
+        }
+        for (partition, _, content) in batches_in(store, entry).await? {
+            unplaced.remove(&(partition, content));
         }
     }
     Ok(unplaced.values().sum())

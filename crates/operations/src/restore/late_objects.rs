@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use ottla_archive::ArchivedState;
 use ottla_control_api::ObjectStanding;
 use ottla_control_plane::state::State;
+use ottla_format::staged::last_flush_in;
 use ottla_model::{
     Attempt, BrokerAuthor, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, ProcessNonce,
 };
@@ -128,7 +129,8 @@ fn late_runs(
             ObjectStanding::Foreign => is_new,
             ObjectStanding::Committed | ObjectStanding::Orphan => false,
         };
-        if !is_late {
+        // The commits of staged batches are in the log, and are lost with it like inline records.
+        if !is_late || last_flush_in(name).is_some() {
             continue;
         }
         let run = BrokerRun { epoch: author.epoch, broker: author.broker, nonce };

@@ -344,7 +344,7 @@ async fn rebuild(
     store: &dyn Store,
     mut archived: ArchivedState,
 ) -> Result<(RestoreOutcome, BTreeSet<ObjectName>), RestoreError> {
-    let archived_up_to = archived.next.saturating_sub(1);
+    let archived_up_to = archived.state.applied().0;
     let (recommitted, unplaced) = recommit(store, &mut archived).await?;
     let aborted = open_transactions(&archived.state);
     // Each loss begins a line; a restore that was cut off has used up one.

@@ -124,6 +124,14 @@ groups:
           summary: Objects with live records are missing from the bucket.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#missing_objects
 
+      - alert: OttlaStagedRecordsLost
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="staged_records_lost"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Acknowledged records were in no controller's journal.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#staged_records_lost
+
       - alert: OttlaBucketUnsafe
         expr: sum by (namespace, job, kind) (ottla_fault_active{job=~".+", kind=~"archive_behind|bucket_unproven|foreign_store|history_diverged|store_unfenced"}) > 0
         for: 5m

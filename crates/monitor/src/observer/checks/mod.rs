@@ -18,6 +18,8 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
     let by_check = [
         nodes::each(seen, nodes::metadata_memory),
         nodes::each(seen, nodes::moves),
+        nodes::each(seen, nodes::failing_journal),
+        nodes::lost_staged_records(seen),
         nodes::each(seen, nodes::canary),
         nodes::each(seen, nodes::store_errors),
         nodes::each(seen, nodes::slow_disk),

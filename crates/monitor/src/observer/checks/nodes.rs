@@ -16,6 +16,9 @@ const EVENTS_MIN: u64 = 10;
 /// The median of an fsync. Every commit waits for one.
 const FSYNC_SECONDS_MAX: f64 = 0.25;
 
+/// A loss of staged records is reported for a day.
+const LOSS_REPORTED_SECONDS: f64 = 86_400.0;
+
 pub(super) fn each(
     seen: &Observation,
     check: fn(i32, &NodeActivity) -> Option<Finding>,
@@ -47,6 +50,26 @@ pub(super) fn moves(_: i32, activity: &NodeActivity) -> Option<Finding> {
             "start a node with the role compactor, or restore its access to the object store";
         Finding::new("moves_behind", None, message, remedy)
     })
+}
+
+pub(super) fn failing_journal(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    (activity.value("journal_failing") > 0.0).then(|| {
+        let message = format!("the journal of controller {node} takes no records, so the inline records of its zone cross more zones");
+        let remedy = "keep more than 1 GiB free on its disk; its log names the error";
+        Finding::new("journal_failing", Some(node), message, remedy)
+    })
+}
+
+pub(super) fn lost_staged_records(seen: &Observation) -> Vec<Finding> {
+    let check = |(node, activity): (&i32, &NodeActivity)| {
+        let age = seen.time_ms as f64 / 1e3 - activity.values.get("staged_loss")?;
+        (age < LOSS_REPORTED_SECONDS).then(|| {
+            let message = format!("controller {node} has found acknowledged records in no journal, {:.0} s ago; their offsets are empty", age.max(0.0));
+            let remedy = "search its log for \"an acknowledged batch is lost\", and produce those records again";
+            Finding::new("staged_records_lost", Some(*node), message, remedy)
+        })
+    };
+    seen.activities.iter().filter_map(check).collect()
 }
 
 pub(super) fn canary(node: i32, activity: &NodeActivity) -> Option<Finding> {

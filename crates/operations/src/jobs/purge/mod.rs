@@ -32,7 +32,7 @@ use ottla_storage::sweep::SweepOptions;
 
 use self::bucket::PendingUploads;
 use self::topics::TopicSurvey;
-use self::waits::{tick, until_deleted, within_a_moment};
+use self::waits::{tick, until_deleted, until_staged_are_uploaded, within_a_moment};
 use super::MergeRun;
 use super::local_merges::{LocalMerges, move_inline};
 use crate::access::ClusterAccess;
@@ -111,6 +111,7 @@ async fn rewrite(
         Ok(are_decided && present.is_trimmed_for(&wanted) && present.is_stable_for(&moved))
     })
     .await?;
+    until_staged_are_uploaded(access).await?;
 
     progress::begin("compacting keys");
     merges.run(MergeMode::Compact(options.topics.iter().map(|(id, _)| *id).collect())).await?;

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{CallError, PurgeProgress, TypedCalls as _, queries, retry};
+use ottla_control_api::{
+    CallError, PurgeProgress, STAGING_VOTERS, TypedCalls as _, queries, retry,
+};
 use ottla_env::delay;
 use ottla_format::command::CommandBody;
 use ottla_model::{AppliedIndex, JobId};
+use ottla_storage::limits::STAGED_AGE_MAX;
 use tokio::time::Instant;
 
 use super::PurgeOptions;
@@ -122,4 +125,17 @@ pub(super) async fn tick(
         Ok((index, access.control.ask(queries::purge_progress(start)).await?))
     })
     .await
+}
+
+/// A broker uploads a staged batch even if it was deleted meanwhile, together with later ones. Waits until every such upload
+/// is committed or can never be.
+pub(super) async fn until_staged_are_uploaded(
+    access: &ClusterAccess,
+) -> Result<(), OperationError> {
+    let is_running = access.stopped.is_none();
+    if is_running && access.control.ask(queries::quorum()).await?.members.len() >= STAGING_VOTERS {
+        delay(STAGED_AGE_MAX + PROGRESS_INTERVAL).await;
+        access.control.settle_staged().await?;
+    }
+    Ok(())
 }
