@@ -177,8 +177,8 @@ soak: HOURS := 1000
 soak: librdkafka ## Simulates one cluster for 1,000 hours, in which nothing may grow (HOURS=n SEED=n)
 	OTTLA_SOAK_HOURS=$(HOURS) $(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) --ignored soak:: --nocapture
 
-wide: librdkafka ## Simulates 100 brokers in each of three zones, and a zone that restarts at once (SEED=n)
-	$(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) --ignored wide:: --nocapture
+wide: librdkafka ## Simulates 100 brokers in each of three zones, a zone that restarts at once, and 500 MB/s through the journals (SEED=n)
+	$(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) --ignored wide:: three_journals --nocapture
 
 fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10m SEED=n TARGET=name)
 	$(BUILD) --bin ottla-fuzz

@@ -65,7 +65,7 @@ impl World {
         self.propose_at_leader(CommandBody::ChangeEntityConfigs(change));
     }
 
-    fn propose_at_leader(&self, command: CommandBody) {
+    pub(super) fn propose_at_leader(&self, command: CommandBody) {
         let Some(leader) = self.leader().map(|at| &self.servers[at]) else { return };
         let Some(control) = leader.controller().map(|node| node.controller().api()) else { return };
         leader.spawn(async move { drop(control.propose(command).await) });

@@ -87,6 +87,8 @@ pub struct ServerPlace {
     pub archive_tail_pieces_max: u64,
     /// `produce.budget_bytes`, which is never so low outside of simulations. `None`: the default.
     pub produce_budget: Option<ByteSize>,
+    /// Whether its broker stages every inline flush.
+    pub stages_all: bool,
     /// The lag of its view, if it is no controller.
     pub view_lag: ViewLag,
 }
@@ -161,6 +163,7 @@ fn place(zone: usize, number: u8, flags: Vec<(&'static str, String)>) -> ServerP
         snapshot_entries,
         archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
         produce_budget: None,
+        stages_all: false,
         view_lag: ViewLag::USUAL,
     }
 }
@@ -221,6 +224,12 @@ impl Layout {
         let brokers = servers.iter().filter(|place| !place.is_controller || servers.len() == 1);
         let brokers: Vec<_> = brokers.map(|place| (place.zone, place.kafka_address())).collect();
         Self { clients: clients(&brokers, zones), servers, has_one_history: true }
+    }
+
+    /// Draws the brokers that stage every inline flush: none, all, or some.
+    pub fn draw_staging(&mut self, random: &Random) {
+        let share = pick(random, &[0.0, 0.6, 1.0]);
+        self.servers.iter_mut().for_each(|server| server.stages_all = random.chance(share));
     }
 
     /// Draws whether records expire, and how often controllers write snapshots and purge their logs.

@@ -66,6 +66,7 @@ pub mod runs;
 pub mod scenarios;
 mod server;
 pub mod soak;
+mod staging;
 mod store;
 mod strays;
 mod table;

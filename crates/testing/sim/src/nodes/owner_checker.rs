@@ -36,6 +36,9 @@ struct AcknowledgedBatch {
     kind: ProducerKind,
 }
 
+/// The batches that were acknowledged at some moment.
+pub struct AcknowledgedMark(BTreeSet<BatchName>);
+
 /// See the module.
 #[derive(Debug, Default)]
 pub struct OwnerChecker {
@@ -190,6 +193,29 @@ impl OwnerChecker {
     /// The operator accepts the loss of all batches so far.
     pub fn accept_loss(&mut self) {
         self.acknowledged.clear();
+    }
+
+    /// Marks the batches that are acknowledged now.
+    pub fn mark(&self) -> AcknowledgedMark {
+        AcknowledgedMark(self.acknowledged.keys().copied().collect())
+    }
+
+    /// The operator accepts the loss of the batches that were acknowledged after a mark.
+    pub fn accept_loss_since(&mut self, mark: &AcknowledgedMark) {
+        self.acknowledged.retain(|batch, _| mark.0.contains(batch));
+    }
+
+    /// I-ONE: the last reader has found each acknowledged batch at the offset of its response.
+    pub fn all_are_in_place(&self) -> Result<(), Violation> {
+        for (batch, offsets) in self.found.iter().flatten() {
+            let offset = self.acknowledged.get(batch).and_then(|acknowledged| acknowledged.offset);
+            if let Some(offset) = offset.filter(|offset| !offsets.contains(offset)) {
+                return Err(format!(
+                    "I-ONE: {batch:?} was acknowledged at {offset}, and is at {offsets:?}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Readers that start from now on must find every acknowledged batch.

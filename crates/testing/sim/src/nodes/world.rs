@@ -145,6 +145,7 @@ impl World {
             layout.draw_differences(&more);
             faults.draw_mistakes(&more, layout.servers.len());
             layout.draw_timestamps(&more);
+            layout.draw_staging(&Random::seeded(seed.rotate_left(32)));
             inline = more.chance(INLINE).then_some(more);
         }
         let mut world = Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None));
@@ -180,6 +181,7 @@ impl World {
             diversions: Diversions::default(),
             store_requests: Arc::default(),
             is_archive_failing: Arc::default(),
+            are_disks_full: Arc::default(),
             network: Network::new(part(), trace.clone()),
             trace: trace.clone(),
             defect,

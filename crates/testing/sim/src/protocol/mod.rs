@@ -39,6 +39,7 @@ mod network;
 mod producer;
 mod references;
 mod schedule;
+pub(crate) mod staged_bytes;
 mod sweeping;
 mod time;
 mod topic;

@@ -43,6 +43,17 @@ fn inline_records_keep_their_order_and_reach_the_bucket() {
 }
 
 #[test]
+fn staged_records_outlast_any_zone_and_a_restore() {
+    assert_rules_hold(Subject::Journals);
+}
+
+#[test]
+#[ignore = "make wide"]
+fn three_journals_take_500_megabytes_a_second() {
+    assert_rules_hold(Subject::JournalRate);
+}
+
+#[test]
 fn a_blocked_producer_sees_the_same_spare_ids_at_every_broker() {
     assert_rules_hold(Subject::SpareIds);
 }

@@ -95,7 +95,7 @@ fn without_compactor() -> Layout {
 }
 
 impl World {
-    fn flushes(&self, outcome: &str) -> u64 {
+    pub(super) fn flushes(&self, outcome: &str) -> u64 {
         self.total(|metrics| metrics.inline().flushes.with([outcome]).get())
     }
 
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Turns the route on, and runs until a further flush is committed.
-    fn until_inline(&mut self) -> Result<(), Violation> {
+    pub(super) fn until_inline(&mut self) -> Result<(), Violation> {
         self.set_inline(true, InlineConfigs::DEFAULT.broker_rate);
         let before = self.flushes("committed");
         self.within(RETURN_MS_MAX, "no inline flush is committed", |world| {
@@ -113,7 +113,7 @@ impl World {
     }
 
     /// Producers stop, and every acknowledged batch can be read and is in an object.
-    fn end_with_move(&mut self) -> Result<(), Violation> {
+    pub(super) fn end_with_move(&mut self) -> Result<(), Violation> {
         self.end()?;
         self.within(RETURN_MS_MAX, "producers have not stopped", |world| {
             world.client().only_run(1).is_ok()

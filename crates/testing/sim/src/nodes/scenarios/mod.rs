@@ -24,6 +24,8 @@ mod half_broken;
 mod identities;
 mod inline;
 mod jobs;
+mod journal_rate;
+mod journals;
 mod late_requests;
 mod links;
 mod list_edits;
@@ -88,6 +90,10 @@ pub enum Subject {
     Balanced,
     /// The inline route.
     Inline,
+    /// Flushes that are staged in journals.
+    Journals,
+    /// A high rate of such flushes. It takes much memory, so no long run has it.
+    JournalRate,
     /// Producers that need more requests in flight.
     SpareIds,
     /// Transactions.
@@ -151,7 +157,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 34] = [
+    const ALL: [Self; 35] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -186,6 +192,7 @@ impl Subject {
         Self::SlowBrokers,
         Self::BrokenLinks,
         Self::ZoneCache,
+        Self::Journals,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -198,6 +205,8 @@ impl Subject {
             Self::Rights => rights::SCENARIOS,
             Self::Balanced => balanced::SCENARIOS,
             Self::Inline => inline::SCENARIOS,
+            Self::Journals => journals::SCENARIOS,
+            Self::JournalRate => journal_rate::SCENARIOS,
             Self::SpareIds => spare_ids::SCENARIOS,
             Self::Transactions => transactions::SCENARIOS,
             Self::Merges => merges::SCENARIOS,
@@ -233,7 +242,8 @@ fn all() -> impl Iterator<Item = &'static Scenario> {
 }
 
 fn named(name: &str) -> &'static Scenario {
-    all().find(|scenario| scenario.name == name).expect("a scenario has this name")
+    let mut known = all().chain(journal_rate::SCENARIOS);
+    known.find(|scenario| scenario.name == name).expect("a scenario has this name")
 }
 
 /// Runs a scenario in this process.

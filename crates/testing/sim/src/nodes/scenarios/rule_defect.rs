@@ -116,6 +116,14 @@ pub enum RuleDefect {
     MoveDoublesBatch,
     /// A leader does not notice that its writes to the archive fail.
     ArchiveFailureHidden,
+    /// A reference is committed before a second zone has its bytes.
+    ReceiptsAssumed,
+    /// Journals free batches that are not uploaded.
+    JournalFreedEarly,
+    /// The archive lacks the commits of the last uploads, so a restore ends before confirmed records.
+    RestoreForgetsUploads,
+    /// A restore gives staged extents the bytes of other batches.
+    RestoreInventsRecords,
     /// Only the connection that has seen a blocked producer knows of its spare ids.
     SpareIdsNotShared,
     /// Brokers do not hear which transactions are aborted.

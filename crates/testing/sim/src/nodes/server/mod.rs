@@ -1,5 +1,6 @@
 //! A machine, and the node on it: the parts and the order of `ottla server`.
 
+mod control;
 mod tasks;
 mod volume;
 
@@ -10,33 +11,30 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use ottla_config::{Role, Sources};
-use ottla_control_api::ControlPlane;
 use ottla_control_plane::raft::StateMachine;
+use ottla_env::Random;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
-use ottla_env::{Random, delay};
 use ottla_model::{BrokerId, TimestampMs};
 use ottla_node::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions};
 use ottla_object_io::faults::FaultStore;
 use ottla_telemetry::Metrics;
-use ottla_test_kit::{CallFaults, FaultyControlPlane};
+use ottla_test_kit::CallFaults;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::defects::{Defect, DefectiveControlPlane};
+use super::defects::Defect;
 use super::faults::Faults;
-use super::lagging_views::LaggingControlPlane;
 use super::layout::ServerPlace;
 use super::lock;
 use super::network::Network;
 use super::process::Process;
-use super::scenarios::{BrokenRule, RuleDefect, with_planner};
+use super::scenarios::RuleDefect;
+use super::staging::FillingDisk;
 use super::store::{BucketStore, Diversions};
 use super::trace::Trace;
 use super::wall_clock::WallClock;
 use crate::protocol::bucket::Bucket;
 
-/// The interval at which calls that were held back arrive.
-const HELD_CALLS_ARRIVE: Duration = Duration::from_secs(3);
 /// A stop reports an incomplete archive only after this time, unless another history has taken the bucket.
 const ARCHIVE_WAIT_MIN: Duration = Duration::from_millis(18_500);
 
@@ -92,6 +90,8 @@ pub struct Surroundings {
     pub store_requests: Arc<AtomicU64>,
     /// Whether the bucket refuses writes to the archive, and no others.
     pub is_archive_failing: Arc<AtomicBool>,
+    /// Whether the disks have no room for a new file of a journal.
+    pub are_disks_full: Arc<AtomicBool>,
     pub network: Network,
     pub trace: Trace,
     pub defect: Option<Defect>,
@@ -272,31 +272,13 @@ impl Server {
         let phase = Arc::new(Mutex::new(Phase::Starting));
         self.older_disk = self.disk.after(PowerLoss::LosesNothing);
         let (disk, store) = (self.disk.clone(), self.store.clone());
-        let (defect, random) = (self.shared.defect, Random::seeded(self.random.u64()));
-        let (calls, rule_defect) = (self.calls.clone(), self.shared.rule_defect);
-        let (is_remote, lag) = (!self.place.is_controller, self.place.view_lag);
+        let disk = FillingDisk { inner: disk, is_full: self.shared.are_disks_full.clone() };
         let state = Arc::<OnceLock<StateMachine>>::default();
         let observed = state.clone();
         let environment = NodeEnvironment {
             wrap_disk: Box::new(move |_| Arc::new(disk)),
             wrap_store: Box::new(move |_| store),
-            wrap_control: Box::new(move |mut control| {
-                if is_remote {
-                    control = Arc::new(LaggingControlPlane {
-                        inner: control,
-                        lag,
-                        random: random.clone(),
-                    });
-                }
-                if let Some(defect) = rule_defect {
-                    control = BrokenRule::wrap(control, defect);
-                }
-                let control = behind_bad_network(with_planner(control), random.clone(), calls);
-                match defect {
-                    Some(defect) => DefectiveControlPlane::wrap(control, defect, random),
-                    None => control,
-                }
-            }),
+            wrap_control: self.control_wrapper(),
             observe_controller: Box::new(move |controller| {
                 observed.get_or_init(|| controller.state_machine());
             }),
@@ -390,6 +372,12 @@ impl Server {
         self.shared.trace.note(format_args!("{} is killed: {loss:?}", self.address()));
     }
 
+    /// Lets the node act like a release with this feature level, from the next start on.
+    pub fn set_feature_level_max(&mut self, level: u16) {
+        self.options.cluster.feature_level_max = ottla_model::FeatureLevel(level);
+        self.options.broker.feature_level_max = ottla_model::FeatureLevel(level);
+    }
+
     /// Sets the entries between two snapshots, from the next start on.
     pub fn set_snapshot_entries(&mut self, entries: u32) {
         self.options.controller.snapshot_entries = entries;
@@ -462,24 +450,6 @@ impl Server {
     pub fn controller(&self) -> Option<Arc<Node>> {
         self.node().filter(|_| self.place.is_controller)
     }
-}
-
-/// Loses, doubles and delays the calls to a control plane.
-fn behind_bad_network(
-    control: Arc<dyn ControlPlane>,
-    random: Random,
-    faults: Arc<Mutex<CallFaults>>,
-) -> Arc<dyn ControlPlane> {
-    let control = FaultyControlPlane::new(control, random, *lock(&faults));
-    let network = control.clone();
-    tokio::spawn(async move {
-        loop {
-            delay(HELD_CALLS_ARRIVE).await;
-            network.set_faults(*lock(&faults));
-            network.release().await;
-        }
-    });
-    control
 }
 
 /// An error and its causes, in one line.

@@ -13,6 +13,8 @@ use crate::nodes::disaster::Restore;
 use crate::nodes::lock;
 use crate::nodes::process::Process;
 
+const JOURNAL: &str = "/data/controller/journal";
+
 impl Server {
     /// A snapshot of the volume, also while the node runs.
     pub fn copy_disk(&self) -> MemoryDisk {
@@ -38,6 +40,19 @@ impl Server {
         names.sort();
         for name in names.iter().rev().skip(SNAPSHOTS_KEPT) {
             directory.remove(name).expect("the disk works");
+        }
+    }
+
+    /// The number of the journal's files.
+    pub fn journal_files(&self) -> usize {
+        self.disk.directory(JOURNAL).list().map_or(0, |names| names.len())
+    }
+
+    /// Empties the journal of a node that does not run.
+    pub fn empty_journal(&self) {
+        let directory = self.disk.directory(JOURNAL);
+        for name in directory.list().unwrap_or_default() {
+            directory.remove(&name).expect("the disk works");
         }
     }
 

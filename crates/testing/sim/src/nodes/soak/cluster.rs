@@ -120,6 +120,7 @@ impl SoakCluster {
             diversions: Default::default(),
             store_requests: Arc::default(),
             is_archive_failing: Arc::default(),
+            are_disks_full: Arc::default(),
             network: Network::new(Random::seeded(random.u64()), Trace::new(None)),
             trace: Trace::new(None),
             defect: None,

@@ -115,8 +115,13 @@ async fn age_partition(
         transaction: None,
         bytes: encode(&identity, producer, now, 0).to_vec().into(),
     });
-    let commit =
-        CommitInline { author, seq: ObjectSeq(1 << 40), follows: 0, batches: batches.into() };
+    let commit = CommitInline {
+        author,
+        seq: ObjectSeq(1 << 40),
+        follows: 0,
+        batches: batches.into(),
+        holders: Vec::new(),
+    };
     let end = Offset(2 * i64::from(records));
     let trim = PartitionTrim { partition, log_start: end };
     let committed = control.propose(CommandBody::CommitInline(commit));

@@ -16,8 +16,10 @@ use crate::nodes::reader::FIRST_READER;
 use crate::nodes::world::World;
 use crate::protocol::checker::ProducerKind;
 
+/// The topic of the class `standard`.
+pub(in crate::nodes) const STANDARD_TOPIC: &str = "standard";
 /// The topics. Each is named after its write class.
-pub(super) const TOPICS: [&str; 2] = ["standard", "bulk"];
+pub(super) const TOPICS: [&str; 2] = [STANDARD_TOPIC, "bulk"];
 /// The number of the first producer. The world's own producers have lower ones.
 const FIRST_PRODUCER: usize = 100;
 /// The numbers for the producers of each zone.
@@ -26,7 +28,7 @@ const ZONE_PRODUCERS: usize = 300;
 const RETRY_MS_MAX: u64 = 500;
 
 /// Creates the topics.
-pub(super) async fn create_topics(client: Client, partitions: usize) -> io::Result<()> {
+pub(in crate::nodes) async fn create_topics(client: Client, partitions: usize) -> io::Result<()> {
     let mut connection = client.connect().await?;
     for name in TOPICS {
         let class = CreatableTopicConfig::default()

@@ -16,6 +16,7 @@ mod meter;
 mod phases;
 
 pub(super) use defect::RereadingWatch;
+pub(super) use load::{STANDARD_TOPIC, create_topics};
 pub use meter::{WorkKind, WorkLevel};
 
 use super::counts::Report;

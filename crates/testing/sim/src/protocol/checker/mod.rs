@@ -355,6 +355,10 @@ impl Checker {
                 ExtentBytes::Inline(run) | ExtentBytes::Flushed(_, run) => {
                     self.read_run(partition, run)?
                 }
+                ExtentBytes::Staged(batch) => match super::staged_bytes::take(batch) {
+                    Some(run) => self.read_run(partition, &Bytes::from_owner(run))?,
+                    None => return broken("I-STAGED", format!("no broker has staged {batch:?}")),
+                },
                 ExtentBytes::Object(range) => {
                     self.read_range(bucket, partition, range, &extent)?;
                 }
