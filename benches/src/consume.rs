@@ -1,5 +1,6 @@
 //! The consumers.
 
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
@@ -91,5 +92,44 @@ impl<'a> ReadLoad<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// A consumer that follows all partitions of a topic.
+#[derive(Debug)]
+pub struct TailConsumer {
+    stop: mpsc::SyncSender<()>,
+    records: thread::JoinHandle<Result<u64>>,
+}
+
+impl TailConsumer {
+    /// Starts it with a client id, which may name its zone.
+    pub fn start(bootstrap: &str, topic: &str, partitions: i32, client_id: &str) -> Result<Self> {
+        let consumer: BaseConsumer = ClientConfig::new()
+            .set("bootstrap.servers", bootstrap)
+            .set("group.id", "bench-tail")
+            .set("client.id", client_id)
+            .create()?;
+        let mut assignment = TopicPartitionList::new();
+        for partition in 0..partitions {
+            assignment.add_partition_offset(topic, partition, Offset::Beginning)?;
+        }
+        consumer.assign(&assignment)?;
+        let (stop, stopped) = mpsc::sync_channel(0);
+        let records = thread::spawn(move || {
+            let mut records = 0;
+            while stopped.try_recv() == Err(mpsc::TryRecvError::Empty) {
+                let message = consumer.poll(Duration::from_millis(100)).transpose()?;
+                records += u64::from(message.is_some());
+            }
+            Ok(records)
+        });
+        Ok(Self { stop, records })
+    }
+
+    /// Returns the number of records that it has read.
+    pub fn stop(self) -> Result<u64> {
+        drop(self.stop);
+        self.records.join().map_err(|_| anyhow!("a consumer panicked"))?
     }
 }

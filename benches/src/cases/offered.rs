@@ -10,7 +10,8 @@ use crate::Bench;
 use crate::java_load::{JavaFigures, JavaLoad};
 use crate::side::Side;
 use crate::targets::zones::{
-    JAVA_CPU, JAVA_CROSSINGS, JAVA_FULL_SPEED, JAVA_LATENCY, JAVA_RATE, JAVA_TAILS,
+    JAVA_CPU, JAVA_CROSSINGS, JAVA_DOLLARS, JAVA_FULL_SPEED, JAVA_IN_LOG, JAVA_LATENCY, JAVA_RATE,
+    JAVA_READ_CROSSINGS, JAVA_STEADY_LATENCY, JAVA_TAILS,
 };
 use crate::three_zones::{MONTH_SECONDS, Rivals};
 
@@ -19,6 +20,9 @@ pub const RATES: [f64; 6] = [0.1, 1.0, 5.0, 20.0, 50.0, 200.0];
 
 /// The rate that has rows of its own.
 const COMPARED: f64 = 20.0;
+
+/// A rate that both servers sustain. It has the rows about cost, and a load with a consumer.
+const STEADY: f64 = 5.0;
 
 /// The name and the settings of each producer.
 pub const TUNINGS: [(&str, &str); 2] = [("default", ""), ("tuned", PRODUCERS[0].settings)];
@@ -54,13 +58,15 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
                     }
                 }
             }
+            let read = java.offer_to_consumer(rivals.of(side)?, STEADY).await?;
+            bench.report.add(JAVA_READ_CROSSINGS, side, read.usage.crossings);
         }
     }
     Ok(())
 }
 
 fn add_point(bench: &mut Bench, side: Side, (tuning, rate): (&str, f64), figures: &JavaFigures) {
-    let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage } = figures;
+    let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage, .. } = figures;
     let dollars = usage.dollars * MONTH_SECONDS / usage.seconds;
     for ((name, unit), figure) in
         FIGURES.into_iter().zip([*megabytes_per_second, dollars, *p50_ms, *p99_ms])
@@ -70,7 +76,7 @@ fn add_point(bench: &mut Bench, side: Side, (tuning, rate): (&str, f64), figures
 }
 
 fn add_rows(bench: &mut Bench, side: Side, rate: f64, figures: &JavaFigures) {
-    let JavaFigures { megabytes_per_second, p50_ms, p99_ms, usage } = figures;
+    let JavaFigures { megabytes_per_second, p50_ms, p99_ms, percent_in_log, usage } = figures;
     if let Some((_, measure)) = JAVA_TAILS.iter().find(|(offered, _)| *offered == rate) {
         bench.report.add(*measure, side, *p99_ms);
     }
@@ -79,6 +85,12 @@ fn add_rows(bench: &mut Bench, side: Side, rate: f64, figures: &JavaFigures) {
         bench.report.add(JAVA_CPU, side, megabytes_per_second * usage.seconds / usage.cpu_seconds);
         bench.report.add(JAVA_LATENCY, side, *p50_ms);
         bench.report.add(JAVA_CROSSINGS, side, usage.crossings);
+        if side != Side::Kafka {
+            bench.report.add(JAVA_IN_LOG, side, *percent_in_log);
+        }
+    } else if rate == STEADY {
+        bench.report.add(JAVA_DOLLARS, side, usage.dollars * MONTH_SECONDS / usage.seconds);
+        bench.report.add(JAVA_STEADY_LATENCY, side, *p50_ms);
     } else if RATES.last() == Some(&rate) {
         bench.report.add(JAVA_FULL_SPEED, side, *megabytes_per_second);
     }

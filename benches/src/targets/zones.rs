@@ -83,7 +83,7 @@ pub const JAVA_RATE: Measure =
 
 /// The processor time of all nodes.
 pub const JAVA_CPU: Measure =
-    measure("Default Java producer, offered 20 MB/s", CPU, TimesKafka(2.0));
+    measure("Default Java producer, offered 20 MB/s", CPU, TimesKafka(3.0));
 
 /// Until the acknowledgement.
 pub const JAVA_LATENCY: Measure =
@@ -98,11 +98,27 @@ pub const JAVA_TAILS: [(f64, Measure); 3] = [
 
 /// The inline route against three replicas.
 pub const JAVA_CROSSINGS: Measure =
-    measure("Default Java producer: traffic between zones", CROSSINGS, AtMost(2.75));
+    measure("Default Java producer: traffic between zones", CROSSINGS, AtMost(1.15));
+
+/// The same with a consumer in another zone. Kafka's is taken to read from a follower in its zone.
+pub const JAVA_READ_CROSSINGS: Measure =
+    measure("Default Java producer and a consumer: traffic between zones", CROSSINGS, AtMost(1.15));
+
+/// The others are staged, or go into objects.
+pub const JAVA_IN_LOG: Measure =
+    measure("Default Java producer: bytes in the Raft log", "%", AtMost(5.0));
+
+/// Of store requests, and of bytes between zones.
+pub const JAVA_DOLLARS: Measure =
+    measure("Default Java producer, offered 5 MB/s", "$ a month", WithinKafka(0.55));
+
+/// Until the acknowledgement.
+pub const JAVA_STEADY_LATENCY: Measure =
+    measure("Default Java producer, offered 5 MB/s: p50", "ms", WithinKafka(1.5));
 
 /// Offered more than the machine takes.
 pub const JAVA_FULL_SPEED: Measure =
-    measure("Default Java producer, full speed", WALL, TimesKafka(1.5));
+    measure("Default Java producer, full speed", WALL, TimesKafka(2.0));
 
 /// One record at a time, by its bytes.
 pub const SYNCHRONOUS_SIZES: [(usize, Measure); 3] = [

@@ -42,6 +42,8 @@ use crate::{Scratch, topic};
 
 /// Bytes that pad a record, at most: every byte is merged several times, and read four times.
 const PADDING_MAX: u64 = 2_000;
+/// With smaller records, no broker reaches the rate from which it stages.
+const STAGED_PADDING_MIN: u64 = 20_000;
 /// Anomalies of a round that are shown.
 const SHOWN: usize = 12;
 /// Time after the last round until merges rest and everything that they leave is deleted: mostly the delay of condemned
@@ -71,6 +73,8 @@ pub struct ClusterCounts {
     pub merged_objects: u64,
     /// Times at which another process merged than before: the lease of the merge had a new holder.
     pub merge_lease_changes: u64,
+    /// Bytes that brokers have staged in journals.
+    pub staged_bytes: u64,
     /// Transactions whose commit was acknowledged.
     pub transactions: u64,
     /// Deliveries to a share group.
@@ -91,6 +95,7 @@ impl ClusterCounts {
         self.installed_snapshots += other.installed_snapshots;
         self.merged_objects += other.merged_objects;
         self.merge_lease_changes += other.merge_lease_changes;
+        self.staged_bytes += other.staged_bytes;
         self.transactions += other.transactions;
         self.deliveries += other.deliveries;
         self.longest_silence = self.longest_silence.max(other.longest_silence);
@@ -102,6 +107,7 @@ impl fmt::Display for ClusterCounts {
         let Self { clients, lost_disks, blackouts, cuts, longest_silence, .. } = self;
         let Self { client_cuts, snapshots, installed_snapshots, .. } = self;
         let Self { merged_objects, merge_lease_changes, transactions, deliveries, .. } = self;
+        let staged_megabytes = self.staged_bytes / 1_000_000;
         let Counts { rounds, kills, restarts, freezes, outages, store_faults, .. } = clients;
         let Counts { acknowledged, read, commits, .. } = clients;
         write!(
@@ -110,7 +116,7 @@ impl fmt::Display for ClusterCounts {
              disks, {blackouts} blackouts, {cuts} cuts between nodes, {client_cuts} from clients, {outages} \
              store outages, {store_faults} faulty requests, {snapshots} Raft snapshots, \
              {installed_snapshots} received from a leader, {merged_objects} merged objects, \
-             {merge_lease_changes} changes of the merge's lease; {acknowledged} records acknowledged, \
+             {merge_lease_changes} changes of the merge's lease, {staged_megabytes} MB staged; {acknowledged} records acknowledged, \
              {read} read, {commits} commits, {transactions} transactions, {deliveries} deliveries, \
              longest silence {longest_silence:.1?}"
         )
@@ -184,6 +190,7 @@ impl ClusterWorld {
         anomalies.extend(check_and_delete(&bootstrap, &self.left).await?);
         self.nodes.count_snapshots(counts).await?;
         self.nodes.count_merges(counts).await;
+        self.nodes.count_staged(counts).await;
         self.nodes.restart_all().await?;
         anomalies.extend(check_left(&bootstrap, &logs, "after all nodes were killed").await?);
         self.left = logs;
@@ -255,6 +262,11 @@ impl ClusterWorld {
     }
 }
 
+/// Whether the busiest producers of a round write enough to a `standard` topic for their brokers to stage it.
+fn is_staging_round(number: u64) -> bool {
+    number % 8 == 1 || number % 4 == 3
+}
+
 /// Sets the inline route of a round: off, on with a budget that the producers exceed, or on with that of an
 /// upgraded or a new cluster.
 async fn mix_routes(bootstrap: &str, number: u64) -> Result<()> {
@@ -263,7 +275,8 @@ async fn mix_routes(bootstrap: &str, number: u64) -> Result<()> {
     topic::set_config(bootstrap, None, "ottla.inline.broker.bytes.per.second", &rate.to_string())
         .await?;
     topic::set_config(bootstrap, None, "ottla.inline.enable", &is_enabled.to_string()).await?;
-    for (name, class) in [("librdkafka", "low-latency"), ("deleted", "bulk")] {
+    let busiest = if is_staging_round(number) { "standard" } else { "low-latency" };
+    for (name, class) in [("librdkafka", busiest), ("deleted", "bulk")] {
         let name = format!("round-{number}-{name}");
         topic::set_config(bootstrap, Some(&name), "ottla.write.class", class).await?;
     }
@@ -298,7 +311,9 @@ struct ClusterClients {
 
 impl ClusterClients {
     async fn start(bootstrap: &str, number: u64, plan: &Plan) -> Result<Self> {
-        let round = RoundClients::start(bootstrap, number, plan).await?;
+        let padding_min = if is_staging_round(number) { STAGED_PADDING_MIN } else { 0 };
+        let padded = Plan { padding_max: plan.padding_max.max(padding_min), ..plan.clone() };
+        let round = RoundClients::start(bootstrap, number, &padded).await?;
         let real = RealClients::start_sending(bootstrap, plan.intensity.sending()).await?;
         let libraries = Libraries::start(bootstrap, number, plan).await?;
         let stop = StopOnDrop::default();

@@ -63,6 +63,8 @@ pub(super) struct FaultyCluster {
     network: ClusterNetwork,
     store: FaultyStore,
     merges: SeenMerges,
+    /// The staged bytes of each broker's process at the last look.
+    staged: BTreeMap<u32, u64>,
     pub(super) kind: ClusterKind,
     pub(super) timeline: FaultTimeline,
     /// The present processes of the nodes, by their places.
@@ -109,6 +111,7 @@ impl FaultyCluster {
             network,
             store,
             merges: SeenMerges::default(),
+            staged: BTreeMap::new(),
             kind,
             timeline: FaultTimeline::create(scratch, &heading)?,
             processes: watch::Sender::default(),
@@ -176,6 +179,7 @@ impl FaultyCluster {
             self.note_faults()?;
             if Instant::now() >= next_look {
                 self.count_merges(counts).await;
+                self.count_staged(counts).await;
                 next_look = Instant::now() + MERGES_COUNTED_EVERY;
             }
             if Instant::now() >= next {
@@ -251,6 +255,19 @@ impl FaultyCluster {
             if let Ok(Ok(scrape)) = timeout(METRICS_WITHIN, node.scrape()).await {
                 let written = scrape.sum("ottla_merge_objects_total", &[("direction", "written")]);
                 self.merges.add(process, written as u64, counts);
+            }
+        }
+    }
+
+    /// Adds the bytes that brokers have staged since the last look.
+    pub(super) async fn count_staged(&mut self, counts: &mut ClusterCounts) {
+        let brokers = self.cluster.brokers.iter_mut().zip(&self.away[CONTROLLERS..]);
+        for (node, _) in brokers.filter(|(_, away)| away.is_none()) {
+            let Ok(process) = node.process().and_then(|process| process.id()) else { continue };
+            if let Ok(Ok(scrape)) = timeout(METRICS_WITHIN, node.scrape()).await {
+                let bytes = scrape.sum("ottla_inline_staged_bytes_total", &[]) as u64;
+                let before = self.staged.insert(process, bytes).unwrap_or_default();
+                counts.staged_bytes += bytes.saturating_sub(before);
             }
         }
     }

@@ -8,6 +8,7 @@ mod feature_level;
 mod frozen_follower;
 mod frozen_leader;
 mod inline;
+mod journals;
 mod killed_in_zone;
 mod locality;
 mod one_way;
