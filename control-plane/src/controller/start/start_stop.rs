@@ -375,17 +375,15 @@ impl OpenedController {
             self;
         let last = AppliedIndex(files.last_entry);
         let OpenedFiles { directory, identity, state, position, log, writer, .. } = files;
-        let OpenedFiles {
-            snapshots, receiver, newest, checkpoint, last_claim, has_journal, ..
-        } = files;
+        let OpenedFiles { snapshots, receiver, newest, checkpoint, last_claim, .. } = files;
         let machine = StateMachine::new(state, position);
         let store = LogStore::new(log.clone(), identity).with_bucket(bucket_log.clone(), &machine);
         let notices = store.notices();
-        let filled = log.segments_filled();
+        let schedule = (snapshots.clone(), log.segments_filled());
         let state_machine = StateMachineStore::new(
             machine.clone(),
             log.clone(),
-            snapshots.clone(),
+            snapshots,
             newest,
             metrics.clone(),
             options.feature_level_max,
@@ -400,13 +398,13 @@ impl OpenedController {
         };
         // Until it has caught up.
         raft.runtime_config().elect(last >= height);
-        let loans = LoanReceiver::new(clock.clone(), log.clone());
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
         let (journals, journal) =
-            open_journal(&options, (&directory, has_journal), &introduction, random);
+            open_journal(&options, (&directory, files.has_journal), &introduction, random);
         let parts = ControllerParts {
             staging: StagingControl::new(raft.clone(), machine.clone()),
+            loans: LoanReceiver::new(clock.clone(), log.clone()),
             journals,
             raft,
             machine,
@@ -416,12 +414,10 @@ impl OpenedController {
             vital,
             archive: ArchiveControl::new(bucket_log),
             bucket: BucketControl::new(directory.clone(), last.0, last_claim),
-            loans,
             notices,
         };
         let quorum = serve_others(&options.raft_server, &parts, introduction, receiver, height);
-        let tasks =
-            ControllerTasks::start(&parts, &options, introduction, (snapshots, filled), journal);
+        let tasks = ControllerTasks::start(&parts, &options, introduction, schedule, journal);
         let control = Arc::new(LocalControlPlane::new(&parts, tasks.role(), options.peers.clone()));
         quorum.hand_over_with(Arc::<LocalControlPlane>::downgrade(&control));
         let ControllerParts { raft, machine, log, vital, .. } = parts;
