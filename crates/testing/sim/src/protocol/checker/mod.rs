@@ -96,6 +96,8 @@ pub struct Checker {
     keyed: BTreeSet<TopicId>,
     /// The last leases of the jobs, which change with each of their objects.
     rewriters: Vec<LeaseEntry>,
+    /// The last entry that has ended all staged extents. Their uploads change no lease.
+    unstaged_since: ottla_model::AppliedIndex,
     /// The epochs that may commit. One that ended since the last look at the state is still among them.
     living: BTreeSet<BrokerAuthor>,
     /// The next state was restored, or is being read.
@@ -124,6 +126,7 @@ impl Checker {
             topics: BTreeSet::new(),
             keyed: BTreeSet::new(),
             rewriters: Vec::new(),
+            unstaged_since: ottla_model::AppliedIndex(0),
             living: BTreeSet::new(),
             is_restored: false,
             unused_ms_min: None,
@@ -251,7 +254,9 @@ impl Checker {
             self.read_restored(state, bucket)?;
         }
         let rewriters = || state.leases().iter().map(|(_, lease)| lease);
-        if !rewriters().eq(&self.rewriters) {
+        let unstaged_since = state.unstaged_since().unwrap_or(self.unstaged_since);
+        if !rewriters().eq(&self.rewriters) || unstaged_since != self.unstaged_since {
+            self.unstaged_since = unstaged_since;
             self.rewriters = rewriters().cloned().collect();
             self.read_merged(state, bucket)?;
         }
